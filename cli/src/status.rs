@@ -9,7 +9,7 @@ mod tests;
 
 use std::time::Duration;
 
-use cairn_api::cluster::{Cluster, ClusterOverview};
+use cairn_api::cluster::{Cluster, ClusterOverview, Tolerance};
 use cairn_api::replication::{RuleReport, RuleReports};
 use cairn_api::sites::{PeerReport, Report};
 use cairn_api::states::{DiskLeaving, HealthState};
@@ -29,6 +29,8 @@ use crate::{Fatal, console};
 /// The title of the problem of a server that runs, but was called with the wrong scheme.
 const HTTPS_EXPECTED: &str = "This port expects HTTPS";
 const WATCH_EVERY: Duration = Duration::from_secs(2);
+/// A little longer than a gateway reuses the result of a health check.
+const HEALTH_EXPIRES_AFTER: Duration = Duration::from_millis(1_100);
 
 /// All that could be found out about a store.
 #[derive(Debug, Default, Serialize)]
@@ -79,6 +81,27 @@ pub(crate) fn show_parts(cluster: &Cluster) {
 
 impl StatusReport {
     fn fetch(client: &Client) -> Self {
+        let mut report = Self::fetch_once(client);
+        if report.is_health_outdated() {
+            std::thread::sleep(HEALTH_EXPIRES_AFTER);
+            report = Self::fetch_once(client);
+        }
+        report
+    }
+
+    /// Whether the details contradict a bad result of `/health`, which is older.
+    fn is_health_outdated(&self) -> bool {
+        let is_unavailable = self.health.status == Some(HealthState::Unavailable);
+        self.tolerance().is_some_and(|tolerance| {
+            is_unavailable || (self.is_less_tolerant() && !tolerance.degraded)
+        })
+    }
+
+    fn tolerance(&self) -> Option<&Tolerance> {
+        self.overview.as_ref()?.cluster.tolerance.as_ref()
+    }
+
+    fn fetch_once(client: &Client) -> Self {
         let mut report = Self::default();
         let read = |text: String| {
             serde_json::from_str::<Health>(&text).map_err(|_| {
@@ -171,6 +194,12 @@ impl StatusReport {
 
     /// Adds the reason of `/health`, unless the other problems say the same in more detail.
     fn add_health(&mut self) {
+        // The details are newer than `/health`, and can have met a failure since.
+        let is_degraded = self.tolerance().is_some_and(|tolerance| tolerance.degraded);
+        if is_degraded && self.health.status == Some(HealthState::Ok) {
+            self.health.status = Some(HealthState::Degraded);
+            self.health.reason = Some(LESS_TOLERANT.to_owned());
+        }
         let explain = |why: &str| sentence(why.split(": `cairn status`").next().unwrap_or(why));
         let refusal = |why| Problem::new(Severity::Critical, "Writes are refused", why);
         let reason = explain(self.health.reason.as_deref().unwrap_or_default());

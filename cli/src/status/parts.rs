@@ -15,6 +15,7 @@ use crate::status::health::Member;
 /// The rows of each table that fit on one screen.
 const ROWS_MAX: usize = 6;
 const ONLINE: &str = "online";
+const NOT_RESPONDING: &str = "not responding";
 
 struct PartRow<'a> {
     name: &'a str,
@@ -49,7 +50,11 @@ pub(super) fn add(screen: &mut Screen, cluster: &Cluster, detail: Detail) {
     }
     let rows = cluster.disks.iter().map(|disk| PartRow {
         name: names.get(&disk.id),
-        state: disk_state(disk),
+        state: if is_unreachable(cluster, &disk.node) {
+            NOT_RESPONDING
+        } else {
+            disk_state(disk)
+        },
         cells: [disk.used, free(disk), disk.total.filter(|total| *total > 0)]
             .map(amount)
             .into(),
@@ -117,13 +122,21 @@ fn add_table(
     }
 }
 
+/// Whether a node has just stopped responding, so that its last report is outdated.
+fn is_unreachable(cluster: &Cluster, node: &String) -> bool {
+    let tolerance = cluster.tolerance.as_ref();
+    tolerance.is_some_and(|tolerance| tolerance.unreachable_nodes.contains(node))
+}
+
 fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> PartRow<'a> {
     let disks: Vec<&Disk> = cluster
         .disks
         .iter()
         .filter(|disk| disk.node == node.id)
         .collect();
-    let online = disks.iter().filter(|disk| disk.ready == Some(true)).count();
+    let is_unreachable = is_unreachable(cluster, &node.id);
+    let is_online = |disk: &&&Disk| disk.ready == Some(true) && !is_unreachable;
+    let online = disks.iter().filter(is_online).count();
     let used = disks.iter().filter_map(|disk| disk.used);
     let free_by_device: BTreeMap<&String, u64> = disks
         .iter()
@@ -136,6 +149,8 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
         "joining"
     } else if node.is_offline() {
         "offline"
+    } else if is_unreachable {
+        NOT_RESPONDING
     } else if in_maintenance.any(|window| window.node == node.id) {
         "maintenance"
     } else if online < disks.len() {

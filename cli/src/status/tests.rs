@@ -86,7 +86,7 @@ fn only_a_store_whose_health_check_agrees_is_healthy() {
 #[test]
 fn the_first_lines_promise_nothing_that_the_health_check_contradicts() {
     let mut report = report("ok", 3, 0);
-    report.overview.as_mut().unwrap().cluster.tolerance = Some(cairn_api::cluster::Tolerance {
+    report.overview.as_mut().unwrap().cluster.tolerance = Some(Tolerance {
         summary: "The summary.".to_owned(),
         details: vec!["A detail.".to_owned()],
         ..Default::default()
@@ -98,6 +98,56 @@ fn the_first_lines_promise_nothing_that_the_health_check_contradicts() {
     );
     report.health = from_value(json!({"status": "degraded", "reason": LESS_TOLERANT})).unwrap();
     assert!(!shown(&report, Detail::OneScreen).contains("The summary."));
+}
+
+/// A report whose details have this tolerance, whatever `/health` has said before.
+fn with_tolerance(health: serde_json::Value, tolerance: Tolerance) -> StatusReport {
+    let mut report = report("ok", 30, 0);
+    report.health = from_value(health).unwrap();
+    report.overview.as_mut().unwrap().cluster.tolerance = Some(tolerance);
+    report.add_health();
+    report
+}
+
+#[test]
+fn a_machine_that_fails_after_the_health_check_is_neither_healthy_nor_online() {
+    let tolerance = Tolerance {
+        degraded: true,
+        unreachable_nodes: vec!["n1".to_owned()],
+        ..Default::default()
+    };
+    let report = with_tolerance(json!({"status": "ok"}), tolerance);
+    let screen = shown(&report, Detail::All);
+    assert!(screen.starts_with("Degraded"), "{screen}");
+    assert!(report.needs_attention());
+    assert!(screen.contains("0 of 10"), "{screen}");
+    for line in screen.lines().filter(|line| line.starts_with("store-")) {
+        let is_failed = line.starts_with("store-1");
+        assert_eq!(line.contains("not responding"), is_failed, "{screen}");
+        assert_eq!(line.contains("online"), !is_failed, "{screen}");
+    }
+    assert_eq!(screen.matches("not responding").count(), 11, "{screen}");
+}
+
+#[test]
+fn a_bad_health_check_is_repeated_if_the_details_contradict_it() {
+    for (status, reason, degraded, is_outdated) in [
+        ("unavailable", "metadata does not answer", true, true),
+        ("degraded", LESS_TOLERANT, false, true),
+        ("degraded", LESS_TOLERANT, true, false),
+        ("degraded", "a part is faulty", false, false),
+        ("read-only", "the disks are full", false, false),
+        ("ok", "", false, false),
+    ] {
+        let tolerance = Tolerance {
+            degraded,
+            ..Default::default()
+        };
+        let mut report = with_tolerance(json!({"status": status, "reason": reason}), tolerance);
+        assert_eq!(report.is_health_outdated(), is_outdated, "{reason}");
+        report.overview = None;
+        assert!(!report.is_health_outdated(), "{reason}");
+    }
 }
 
 #[test]

@@ -230,6 +230,9 @@ pub struct Tolerance {
     pub data: Option<usize>,
     /// Whether a disk, a voter or a shard is missing.
     pub degraded: bool,
+    /// The IDs of the nodes that have just stopped responding. They count as failed here, seconds before they are offline.
+    #[serde(default)]
+    pub unreachable_nodes: Vec<String>,
     /// A sentence such as: All objects stay readable after 2 machine failures.
     pub summary: String,
     /// Sentences that say whether the data survives more failures, or uploads survive fewer.

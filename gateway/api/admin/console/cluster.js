@@ -50,8 +50,11 @@ const room = (cluster) => {
   return tile('Free space for objects', bytes(data ? (free * data) / (data + parity) : free), `${bytes(free)} of ${bytes(total)} free across all disks`)
 }
 
+// The last report of such a disk is outdated, because its node has just stopped responding.
+const isUnreachable = (tolerance, disk) => tolerance?.unreachable_nodes?.includes(disk.node)
+
 const tiles = (cluster, load) => {
-  const ready = cluster.disks.filter((disk) => disk.ready).length
+  const ready = cluster.disks.filter((disk) => disk.ready && !isUnreachable(cluster.tolerance, disk)).length
   const all = cluster.disks.length
   const [, parity] = shards(cluster)
   return h('dl', { class: 'tiles' },
@@ -95,17 +98,18 @@ const NODES = [
   ['Last report', (node) => (node.silent_ms === null ? '–' : `${duration(node.silent_ms / 1000)} ago`), 'number'],
 ]
 
-const state = (disk) => {
+const state = (disk, tolerance) => {
+  if (isUnreachable(tolerance, disk)) return h('span', { class: 'badge bad' }, 'not responding')
   if (disk.leaving) return h('span', { class: 'badge warn' }, disk.leaving)
   if (disk.ready === false && disk.condition === 'unresponsive') return h('span', { class: 'badge bad' }, 'unresponsive')
   return disk.ready ? h('span', { class: 'badge good' }, 'ready') : h('span', { class: 'badge bad' }, disk.ready === false ? 'failed' : 'offline')
 }
 
 // A server has all disks itself, so its table does not name a node.
-const disksOf = ({ nodes }) => [
+const disksOf = ({ nodes, tolerance }) => [
   ['Disk', (disk) => [disk.directory ?? '–', h('div', { class: 'quiet small' }, h('code', {}, disk.id))], 'name'],
   !isServer({ nodes }) && ['Node', (disk) => nameOf(nodes, disk.node)],
-  ['State', state],
+  ['State', (disk) => state(disk, tolerance)],
   ['Partitions', (disk) => number(disk.partitions), 'number'],
   ['Used', (disk) => {
     if (!disk.total) return '–'

@@ -35,6 +35,8 @@ pub struct ToleranceInfo {
     pub data: Option<usize>,
     /// Whether a disk, a voter or a shard is missing.
     pub is_degraded: bool,
+    /// The nodes that have stopped responding to this gateway, and that the metadata does not miss yet.
+    pub unreachable_nodes: BTreeSet<u64>,
     /// The sentence about `reads`.
     pub summary: String,
     /// Sentences about the numbers that differ from `reads`, and about the machines that have just stopped responding.
@@ -65,6 +67,7 @@ impl ToleranceFacts<'_> {
             uploads: self.upload_failures(part, reads),
             data: is_readable.then_some(data),
             is_degraded: self.is_degraded(),
+            unreachable_nodes: self.unreachable_nodes(),
             summary: "Some data cannot be read.".to_owned(),
             details: Vec::new(),
         };
@@ -72,8 +75,8 @@ impl ToleranceFacts<'_> {
             tolerance.describe(reads, shards, survival.voters.as_ref());
         }
         let places = DiskPlaces::new(&self.info.nodes);
-        let unreachable = self.unreachable_nodes().into_iter();
-        let names: Vec<String> = unreachable.map(|node| places.node(node)).collect();
+        let unreachable = tolerance.unreachable_nodes.iter();
+        let names: Vec<String> = unreachable.map(|node| places.node(*node)).collect();
         let names = cairn_placement::survival::names(&names);
         let sentence = names.map(|names| format!("Not responding: {names}."));
         tolerance.details.extend(sentence);

@@ -165,12 +165,14 @@ fn render_survival(survival: &SurvivalInfo) -> Survival {
 }
 
 fn render_tolerance(tolerance: &ToleranceInfo) -> Tolerance {
+    let unreachable = tolerance.unreachable_nodes.iter();
     Tolerance {
         part: tolerance.part.to_owned(),
         reads: tolerance.reads,
         uploads: tolerance.uploads,
         data: tolerance.data,
         degraded: tolerance.is_degraded,
+        unreachable_nodes: unreachable.map(|node| format!("{node:016x}")).collect(),
         summary: tolerance.summary.clone(),
         details: tolerance.details.clone(),
     }
