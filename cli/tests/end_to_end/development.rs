@@ -7,6 +7,7 @@ use cairn_compat_suite::{Call, Client, Signing};
 use cairn_harness::{ServerProcess, read_log};
 use cairn_tests::server::without_settings;
 use cairn_tests::tools::{must_fail, must_run};
+use cairn_world::real::signals::{SignalAction, set_action};
 use rustix::process::Signal;
 
 fn cairn(home: &Path, line: &str) -> Command {
@@ -176,6 +177,8 @@ fn a_reset_leaves_only_what_is_declared() {
 
 #[test]
 fn a_later_start_removes_what_a_killed_server_has_left_and_a_hangup_stops_it() {
+    // If the tests run under `nohup`, the servers would inherit that and never stop.
+    set_action(Signal::HUP, SignalAction::Default);
     let home = tempfile::tempdir().unwrap();
     let (running, [client, _]) = start(&mut cairn(home.path(), "dev server"));
     assert_eq!(status(&client, &reset()), 204);
