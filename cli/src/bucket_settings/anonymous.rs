@@ -10,7 +10,7 @@ use crate::bucket_settings::fatal;
 use crate::console::{self, printable};
 
 /// Why the report can be missing.
-pub(crate) const NO_REPORT: &str = "the store does not report anonymous access, which needs s3:GetBucketPolicy and Cairn 0.5.0 or later";
+pub(crate) const NO_REPORT: &str = "the bucket's anonymous access cannot be read: this key lacks s3:GetBucketPolicy, or the store is not Cairn 0.5.0 or later";
 
 impl RemoteBucket<'_> {
     pub(crate) fn anonymous_access(self) -> Result<Option<AnonymousReport>, Fatal> {
