@@ -37,7 +37,7 @@ pub(crate) use hard_disks::keeper::{COMMAND as DISK_KEEPER, run as keep_disks};
 pub(crate) use options::Options;
 pub(crate) use soak::run as bench_soak;
 
-use super::Bench;
+use super::{Bench, Build};
 use crate::console;
 use crate::measured::Measured;
 use crate::subprocess::{cargo, run_quiet, run_shown};
@@ -240,24 +240,18 @@ fn install(bench: &Bench<'_>, options: &Options) -> Result<Vec<PathBuf>, String>
             }
         }
     }
-    let built = |what: &[&str]| {
-        let mut build = cargo();
-        build.args(["build", "--locked"]).args(what);
-        if run_shown(&mut build, bench.repository.root()).success {
-            Ok(())
-        } else {
-            Err("the build failed".to_owned())
-        }
-    };
     let needs_build = options.cairn.is_empty() || !bench.binaries().join(LAUNCHER).exists();
-    if needs_build && options.servers.contains(&Server::SeaweedFs) {
-        // The tests build the same, with the same features of all crates.
-        built(&["--workspace", "--bins"])?;
+    if needs_build && options.servers.contains(&Server::SeaweedFs) && !Build::binaries(bench) {
+        return Err(format!("the build of {LAUNCHER} failed"));
     }
     if !options.cairn.is_empty() {
         return options.cairn.iter().map(|path| existing(path)).collect();
     }
-    built(&["--release", "-p", "cairn"])?;
+    let mut build = cargo();
+    build.args(["build", "--locked", "--release", "-p", "cairn"]);
+    if !run_shown(&mut build, bench.repository.root()).success {
+        return Err("the build failed".to_owned());
+    }
     Ok(vec![bench.target.join("release/cairn")])
 }
 
