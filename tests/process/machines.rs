@@ -8,7 +8,7 @@ use cairn_tests::network::Network;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
-use cairn_tests::tools::{must_fail, must_run};
+use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 use serde_json::Value;
 
 const LENGTHS: [usize; 3] = [100, 5_000, 300_001];
@@ -184,6 +184,14 @@ fn a_member_neither_replaces_the_keys_of_root_nor_applies_a_bootstrap_file() {
         404
     );
 
+    // Keys from the environment may be those that have leaked.
+    let said = must_run_and_say(
+        offline(&second, &["root-keys"])
+            .env("CAIRN_ROOT_ACCESS_KEY", "another")
+            .env("CAIRN_ROOT_SECRET_KEY", "another-secret"),
+    );
+    assert!(said.contains("No keys were generated"), "{said}");
+    assert!(!said.contains("no longer work"), "{said}");
     must_run(&mut offline(&second, &["root-keys"]));
     one.stop();
     let one = first.start();
