@@ -124,8 +124,14 @@ impl StatusReport {
                 return report;
             }
             Err(error) => {
+                // The error about an address from a data directory already ends with this advice.
+                let advice = if error.to_string().ends_with("--endpoint") {
+                    ""
+                } else {
+                    " Start the server, or name a running server with --endpoint."
+                };
                 let text = format!(
-                    "{error}. Start the server, or name a running server with --endpoint. A server that waits for its peers or recovers from a crash does not respond yet; see its log."
+                    "{error}.{advice} A server that waits for its peers or recovers from a crash does not respond yet; see its log."
                 );
                 report.problems.push(Problem::new(
                     Severity::Critical,

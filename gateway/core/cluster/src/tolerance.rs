@@ -78,7 +78,10 @@ impl ToleranceFacts<'_> {
         let unreachable = tolerance.unreachable_nodes.iter();
         let names: Vec<String> = unreachable.map(|node| places.node(*node)).collect();
         let names = cairn_placement::survival::names(&names);
-        let sentence = names.map(|names| format!("Not responding: {names}."));
+        let sentence = names.map(|names| {
+            // A node that the metadata does not miss yet can be counted both as failed and as the next failure.
+            format!("Not responding: {names}. For a few seconds, the tolerance can be higher than shown.")
+        });
         tolerance.details.extend(sentence);
         tolerance
     }

@@ -154,7 +154,10 @@ fn a_machine_counts_as_failed_before_the_metadata_misses_it() {
         found.summary,
         "All objects stay readable after 1 more machine failure."
     );
-    assert_eq!(found.details, ["Not responding: e:1."]);
+    assert_eq!(
+        found.details,
+        ["Not responding: e:1. For a few seconds, the tolerance can be higher than shown."]
+    );
     assert_eq!(Vec::from_iter(found.unreachable_nodes), [5]);
 }
 
