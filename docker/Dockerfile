@@ -60,7 +60,7 @@ RUN apt-get update \
     && ln -s /usr/local/bin/cairn /usr/bin/mc
 
 FROM ${BASE}
-ARG VERSION=0.5.0
+ARG VERSION=0.6.0
 LABEL org.opencontainers.image.title="Cairn" \
       org.opencontainers.image.description="An S3-compatible object store: acknowledged means durable." \
       org.opencontainers.image.version="${VERSION}" \
