@@ -5,7 +5,7 @@ use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::{
     ChangeLogLimits, Disk, DiskRollback, DiskRoom, Header, KindOfDisk, LeavingDisk,
-    NodeMaintenance, Pool, RepairSettings, StorageClass,
+    NodeMaintenance, Pool, RepairSettings, Safeguards, StorageClass,
 };
 use cairn_wire::pools::{PoolCoding, PoolSet};
 
@@ -288,6 +288,9 @@ pub struct SettingsRow {
     /// How much the change log keeps, if an operator has chosen it.
     #[prost(message, optional, tag = "3")]
     pub change_log: Option<ChangeLogLimits>,
+    /// What protects the data of the whole store.
+    #[prost(message, optional, tag = "4")]
+    pub safeguards: Option<Safeguards>,
 }
 
 impl KeyKind for SettingsKey {

@@ -322,6 +322,7 @@ fn carry_out(
     match command {
         Command::InitCluster(command) => cluster::init(txn, context, command),
         Command::PutSettings(command) => cluster::put_settings(txn, context, command),
+        Command::PutSafeguards(command) => cluster::put_safeguards(txn, context, command),
         Command::AcceptClock(command) => clock::accept(txn, context, &command),
         Command::RaiseLevel(command) => cluster::raise_level(txn, context, &command),
         Command::BeginSession(command) => sessions::begin(txn, context, command),

@@ -35,10 +35,11 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// Level 26: buckets are created with versioning and retention, moves are redirected, there are more checksums, copies can require
 /// an unchanged source and writes a state of versioning, and backup targets have retention, damage records and takeovers.
 /// Level 27: imported versions keep the time that their source reports, and no import writes over a client's version.
+/// Level 28: the store remembers that it encrypts, which keys were revoked, and that its master key has a copy.
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.
-pub const FEATURE_LEVEL: u32 = 27;
+pub const FEATURE_LEVEL: u32 = 28;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -137,6 +138,8 @@ pub const LEVEL_OF_BACKUP_RETENTION: u32 = 26;
 /// From this level on, an imported version keeps the time that its source reports, and a write can require that the newest
 /// version of its key is not a client's.
 pub const LEVEL_OF_SOURCE_TIMES: u32 = 27;
+/// From this level on, the store remembers that it encrypts, which keys were revoked, and that its master key has a copy.
+pub const LEVEL_OF_SAFE_DEFAULTS: u32 = 28;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

@@ -261,6 +261,7 @@ commands! {
     RecordMissing        0     Deletes              Voter   Bucket  Background []
     LiftFreeze           0     Deletes              Voter   Cluster Background []
     ReleaseRestore       20    Deletes              Gateway Cluster Wanted     [origin]
+    PutSafeguards        28    Deletes              Gateway Cluster Background [origin]
     PutStorageClass      7     Rows                 Gateway Cluster Wanted     [origin]
     PutTarget            9     Deletes              Gateway Cluster Wanted     [origin]
     MarkReplicating      9     Deletes              Gateway Cluster Wanted     [origin]
@@ -348,7 +349,7 @@ mod tests {
     }
 
     /// Commands that jobs, or tasks of the leader, send although other senders may send them too.
-    const SENT_IN_THE_BACKGROUND: [&str; 22] = [
+    const SENT_IN_THE_BACKGROUND: [&str; 23] = [
         "AbortUpload",
         "AdoptStaged",
         "AssignClasses",
@@ -362,6 +363,7 @@ mod tests {
         "PinRead",
         "PutDiskKinds",
         "PutReader",
+        "PutSafeguards",
         "PutSettings",
         "RecodeChunk",
         "RecodeChunks",

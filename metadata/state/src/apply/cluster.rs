@@ -7,8 +7,8 @@ use cairn_model::format_version::{
 };
 use cairn_model::{Coding, TimedVersion, limits};
 use cairn_wire::metadata::{
-    ChangeEvent, ChangeLogLimits, ChangeRecord, InitCluster, PutSettings, RaiseLevel, Refusal,
-    Reply, StorageClass,
+    ChangeEvent, ChangeLogLimits, ChangeRecord, InitCluster, Origin, PutSafeguards, PutSettings,
+    RaiseLevel, Refusal, Reply, StorageClass,
 };
 
 use super::{
@@ -134,13 +134,44 @@ pub(super) fn put_settings(
         location_constraints: command.location_constraints,
         extra: command.extra,
         change_log: chosen.or(known.change_log),
+        safeguards: known.safeguards,
     };
-    txn.put(&SettingsKey, &row);
+    store_settings(txn, context, &row, command.origin.as_ref())
+}
+
+/// Changes the safeguards that the command names, and leaves all other settings as they are.
+pub(super) fn put_safeguards(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: PutSafeguards,
+) -> Result<Reply, Stop> {
+    context.cluster()?;
+    let mut row = txn.get(&SettingsKey)?.unwrap_or_default();
+    let safeguards = row.safeguards.get_or_insert_default();
+    if let Some(encrypts) = command.encrypts {
+        safeguards.encrypts = encrypts;
+    }
+    if let Some(key) = command.copied_master_key {
+        if key.len() != limits::MASTER_KEY_CHECK_LEN {
+            return malformed("the check value of the master key has a wrong length");
+        }
+        safeguards.copied_master_key = key;
+    }
+    store_settings(txn, context, &row, command.origin.as_ref())
+}
+
+fn store_settings(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    row: &SettingsRow,
+    origin: Option<&Origin>,
+) -> Result<Reply, Stop> {
+    txn.put(&SettingsKey, row);
     let record = ChangeRecord {
         event: ChangeEvent::SettingsChanged.into(),
         ..ChangeRecord::default()
     };
-    changes::log_administration(txn, context, None, record, command.origin.as_ref())?;
+    changes::log_administration(txn, context, None, record, origin)?;
     Ok(Reply::default())
 }
 

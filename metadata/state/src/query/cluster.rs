@@ -61,6 +61,7 @@ pub(crate) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
         frozen_since: cluster.frozen_since,
         feature_level: cluster.level,
         change_log: settings.change_log,
+        safeguards: settings.safeguards,
         movement_paused: crate::query::jobs::is_paused(rows, DATA_MOVEMENT)?,
         releases,
         rooms: cluster.rooms,
