@@ -4,7 +4,7 @@
 //! always runs. This runs the others, from each release:
 //!
 //! ```text
-//! cargo xtask test --long upgrade upgrade-0.3 upgrade-0.2 upgrade-oldest
+//! cargo xtask test --long upgrade upgrade-0.4 upgrade-0.3 upgrade-0.2 upgrade-oldest
 //! ```
 
 mod additions;
@@ -23,6 +23,7 @@ mod due_chunks;
 mod export;
 mod growth;
 mod level_26;
+mod level_27;
 mod life;
 mod members;
 mod offered;

@@ -172,6 +172,11 @@ pub(super) const PARTS: &[Part] = &[
         ..part("upgrade-0.3", &[])
     },
     Part {
+        repeated: &["cairn-tests/released::cluster_upgrade::"],
+        needs: &[Need::Release("0.4.0")],
+        ..part("upgrade-0.4", &[])
+    },
+    Part {
         needs: &[Need::Brokers],
         ..part("brokers", &["cairn-tests/process::notifications::"])
     },
@@ -325,7 +330,7 @@ mod tests {
     fn a_part_repeats_short_tests_and_those_of_other_parts() {
         let released = "cairn-tests/released";
         let short = parts_of(released, "cluster_upgrade::a", Length::Short);
-        assert_eq!(short, ["upgrade-oldest", "upgrade-0.3"]);
+        assert_eq!(short, ["upgrade-oldest", "upgrade-0.3", "upgrade-0.4"]);
         let long = parts_of(released, "cluster_leaders::a", Length::Long);
         assert_eq!(long, ["upgrade", "upgrade-oldest"]);
     }
