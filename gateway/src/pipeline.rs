@@ -25,6 +25,7 @@ use cairn_s3::api::acl;
 use cairn_s3::{BucketName, Code, Head, Kind, Op, S3Error, Target, form, headers, minio};
 use cairn_service::access::{BucketAction, BucketIntent, BucketRequest, Entry};
 use cairn_service::objects::{Found, FoundFor};
+use cairn_service::replication::route::ROUTE_HEADER;
 use cairn_service::{BucketAccess, BucketPermit, Service};
 use cairn_telemetry::RequestId;
 use http::{Extensions, HeaderName, Method, Request, Response};
@@ -136,6 +137,9 @@ async fn admit(
     s3_api::bucket_snapshot::check_operation(op, &target)?;
     let demands = headers::check(&head)?;
     minio::check_headers(&head, op, &target)?;
+    if let Some(route) = head.header(ROUTE_HEADER)? {
+        gateway.service.note_route(route).await?;
+    }
     let head = HttpConditions::new(&gateway.service, head, client, Some(op));
     let origin = Origin {
         user,

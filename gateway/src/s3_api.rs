@@ -174,7 +174,7 @@ async fn with_document(call: &Call, body: Incoming) -> Result<cairn_s3::api::Res
         Op::AbortMultipartUpload => abort_multipart_upload::abort(call).await,
         Op::GetBucketAcl | Op::GetObjectAcl => acl::get(call).await,
         Op::PutBucketAcl | Op::PutObjectAcl => acl::put(call, &document).await,
-        Op::GetBucketVersioning => bucket_versioning::get(call),
+        Op::GetBucketVersioning => bucket_versioning::get(call).await,
         Op::PutBucketVersioning => bucket_versioning::put(call, &document).await,
         Op::GetObjectTagging | Op::PutObjectTagging | Op::DeleteObjectTagging => {
             object_tagging::answer(call, &document).await

@@ -283,3 +283,96 @@ fn two_stores_that_replicate_to_each_other_do_not_loop() {
     settle();
     assert_eq!(assert_equal(one, other), 6);
 }
+
+/// Creates the call that replicates one bucket to another bucket of the target `far`.
+fn rule_between(from: &str, to: &str) -> Call {
+    let document = format!(
+        "<ReplicationConfiguration><Role></Role><Rule><ID>all</ID><Status>Enabled</Status><Priority>1</Priority><Filter></Filter>\
+         <DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>\
+         <Destination><Bucket>arn:aws:s3:::far/{to}</Bucket></Destination></Rule></ReplicationConfiguration>"
+    );
+    bucket::with_body(Call::new("PUT", from).query("replication", ""), &document)
+}
+
+/// Lets every change go around a ring twice, and checks the numbers of versions and of delete markers in each bucket.
+fn settle_ring(client: &Client, ring: &[&str], expected: [usize; 2]) {
+    for name in ring.iter().cycle().take(2 * ring.len() + 1) {
+        let numbers = Call::new("GET", &format!("v1/buckets/{name}/replication"));
+        wait_until("nothing is pending", || {
+            must(client, &numbers)
+                .text()
+                .contains(r#""pending_changes":0"#)
+        });
+    }
+    for name in ring {
+        let listing = must(client, &Call::new("GET", name).query("versions", "")).text();
+        let counts = ["<Version>", "<DeleteMarker>"].map(|tag| listing.matches(tag).count());
+        assert_eq!(counts, expected, "{listing}");
+    }
+}
+
+#[test]
+fn changes_without_marked_keys_pass_each_bucket_of_a_ring_once() {
+    let site = site();
+    let server = site.start();
+    let client = &server.client;
+    must_run(&mut add_target(&server, &server.endpoint, client));
+    let get =
+        |path: &str, parameter| must(client, &Call::new("GET", path).query(parameter, "")).text();
+    let set = |path: &str, parameter, document: &str| {
+        must(
+            client,
+            &bucket::with_body(Call::new("PUT", path).query(parameter, ""), document),
+        );
+    };
+    for ring in [&["east", "west"][..], &["one", "two", "three"]] {
+        for name in ring {
+            must(
+                client,
+                &Call::new("PUT", name).header("x-amz-bucket-object-lock-enabled", "true"),
+            );
+        }
+        for (from, to) in ring.iter().zip(ring.iter().cycle().skip(1)) {
+            must(client, &rule_between(from, to));
+        }
+        let (first, second) = (format!("{}/key", ring[0]), format!("{}/key", ring[1]));
+        let settle = |versions, markers| settle_ring(client, ring, [versions, markers]);
+        must(client, &Call::new("PUT", &first).body("old"));
+        // A client that knows the destination's fingerprint still cannot keep its write from the destination.
+        let versioning = must(client, &Call::new("GET", ring[1]).query("versioning", ""));
+        let forged = format!(
+            "route:{}",
+            versioning.header("cairn-route-fingerprint").unwrap()
+        );
+        must(
+            client,
+            &Call::new("PUT", &first)
+                .header("cairn-replica-route", &forged)
+                .body("new"),
+        );
+        settle(2, 0);
+        for value in ["red", "green", "blue"] {
+            set(
+                &second,
+                "tagging",
+                &format!(
+                    "<Tagging><TagSet><Tag><Key>a</Key><Value>{value}</Value></Tag></TagSet></Tagging>"
+                ),
+            );
+        }
+        set(
+            &second,
+            "legal-hold",
+            "<LegalHold><Status>ON</Status></LegalHold>",
+        );
+        settle(2, 0);
+        for key in ring.iter().map(|name| format!("{name}/key")) {
+            assert_eq!(must(client, &Call::new("GET", &key)).text(), "new");
+            assert!(
+                get(&key, "tagging").contains("blue") && get(&key, "legal-hold").contains("ON")
+            );
+        }
+        must(client, &Call::new("DELETE", &second));
+        settle(2, 1);
+    }
+}

@@ -74,6 +74,8 @@ pub struct Cause {
     observer: OnceLock<Arc<dyn Observer>>,
     /// The name of the operation, once it is known.
     operation: OnceLock<&'static str>,
+    /// The buckets that have passed the change on, if replication has sent the request.
+    route: OnceLock<String>,
 }
 
 impl Cause {
@@ -88,6 +90,7 @@ impl Cause {
             operation: OnceLock::new(),
             position: Mutex::default(),
             observer: OnceLock::new(),
+            route: OnceLock::new(),
         })
     }
 
@@ -103,6 +106,7 @@ impl Cause {
             operation: OnceLock::from("job"),
             position: Mutex::default(),
             observer: OnceLock::new(),
+            route: OnceLock::new(),
         })
     }
 
@@ -197,6 +201,13 @@ pub fn note_caller<P: Principal + 'static>(caller: &Arc<P>) {
         .ok();
 }
 
+/// Notes the route with which replication has sent the request.
+pub fn note_route(route: &str) {
+    CAUSE
+        .try_with(|cause| cause.route.set(route.to_owned()).is_ok())
+        .ok();
+}
+
 /// Notes the name of the request's operation. A second call has no effect.
 pub fn note_operation(name: &'static str) {
     CAUSE
@@ -245,7 +256,9 @@ impl Origins {
             wire::Origin {
                 principal: caller.map_or_else(|| ANONYMOUS.to_owned(), |caller| caller.arn()),
                 request: cause.name(),
-                replica_of: caller.and_then(|caller| caller.replica_of()),
+                replica_of: caller
+                    .and_then(|caller| caller.replica_of())
+                    .or_else(|| cause.route.get().cloned()),
                 salt: Bytes::copy_from_slice(&self.0.next::<{ limits::SALT_LEN }>()),
             }
         });

@@ -9,6 +9,8 @@
 //!
 //! The first line that holds decides. Nothing of this is written into the row of a source.
 
+pub mod route;
+
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
@@ -32,6 +34,9 @@ use crate::{BucketAccess, BucketPermit, Service, attributes};
 
 /// The code in the row of a delete marker that waits for earlier writes. The marker is listed like a failure, but is none.
 pub const DELETION_WAITS: &str = "DeletionWaits";
+
+/// The name of the object that tests a new rule, after the prefix of the rule.
+pub const TEST_OBJECT: &str = "cairn-replication-test";
 
 /// Returns whether a row belongs to a delete marker that waits for earlier writes.
 #[must_use]
@@ -75,10 +80,17 @@ impl ReplicationStatus {
     }
 }
 
-/// Returns the store that has replicated a version to this one. Its name is empty if it is not known.
+/// Returns where a version has come from: the name from a marked access key, or a [`route`].
+#[must_use]
+pub fn origin_of(version: &wire::Object) -> Option<&str> {
+    version.attributes.as_ref()?.replica_of.as_deref()
+}
+
+/// Returns the store that has replicated a version to this one with a marked access key. Its name is empty if it is not known.
+/// A route does not make a version a replica for the rules, because any client can send a route.
 #[must_use]
 pub fn replica_of(version: &wire::Object) -> Option<&str> {
-    version.attributes.as_ref()?.replica_of.as_deref()
+    origin_of(version).filter(|origin| !route::is_route(origin))
 }
 
 /// Returns the rule that copies a version to a destination. As on AWS, none copies what lifecycle rules have written.
@@ -89,7 +101,9 @@ pub fn rule_for<'r>(
     version: &wire::Object,
 ) -> Option<&'r ReplicationRule> {
     let row = version.attributes.as_ref();
-    if row.is_some_and(|row| row.by_lifecycle) {
+    let is_test_object = version.key.ends_with(TEST_OBJECT.as_bytes())
+        && origin_of(version).is_some_and(route::is_route);
+    if is_test_object || row.is_some_and(|row| row.by_lifecycle) {
         return None;
     }
     let encryption = row.and_then(|row| row.encryption.as_ref());

@@ -19,7 +19,8 @@ use cairn_remote::s3::{Call, Payload};
 use cairn_s3::client::writes::{element, object_headers};
 use cairn_service::BucketAccess;
 use cairn_service::access::{BucketPermit, BucketRequest, Writing};
-use cairn_service::replication::{RuleScope, needs_versioning};
+use cairn_service::replication::route::RouteToken;
+use cairn_service::replication::{RuleScope, TEST_OBJECT, needs_versioning};
 use cairn_wire::metadata::Versioning;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderMap, Method};
@@ -31,9 +32,7 @@ use crate::remote::{self, RemoteBucket, SendPermit};
 use crate::targets::require_replication;
 use crate::{Replicator, tuning, versioning};
 
-/// The name of the test object, after the prefix of its rule.
-const TEST_NAME: &str = "cairn-replication-test";
-/// Its content.
+/// The content of the test object.
 const TEST_TEXT: &[u8] =
     b"Cairn has written this object to test a replication rule. It can be deleted.\n";
 /// Its CRC-64/NVME. A version has such a checksum unless its writer chose another one.
@@ -47,6 +46,7 @@ const NOT_VERSIONED: &str = "Destination bucket must have versioning enabled.";
 struct SourceDefaults {
     has_object_lock: bool,
     encryption: Option<RequestedEncryption>,
+    token: RouteToken,
 }
 
 /// A test object that looks like the versions which a rule will copy.
@@ -100,7 +100,7 @@ fn test_objects(
 
 /// Returns the key of the test object of a rule. The key of the target may be limited to the prefix.
 pub(crate) fn test_key(rule: &ReplicationRule) -> String {
-    let mut key = format!("{}{TEST_NAME}", rule.prefix());
+    let mut key = format!("{}{TEST_OBJECT}", rule.prefix());
     key.truncate(KEY_LEN_MAX.max(rule.prefix().len()));
     key
 }
@@ -131,8 +131,10 @@ async fn test(
                    It needs SseKmsEncryptedObjects and ReplicaKmsKeyID.";
         return Err(refused(rule, why));
     }
-    let is_versioned = versioning::is_enabled(remote).await;
-    if !is_versioned.map_err(|fault| failed(rule, "Reading its versioning", &fault))? {
+    let versioning = versioning::read(remote)
+        .await
+        .map_err(|fault| failed(rule, "Reading its versioning", &fault))?;
+    if !versioning.is_enabled {
         return Err(refused(rule, NOT_VERSIONED));
     }
     if source.has_object_lock {
@@ -140,6 +142,7 @@ async fn test(
             Err(fault) if fault.status == 404 => Bytes::new(),
             read => {
                 read.map_err(|fault| failed(rule, "Reading its object lock configuration", &fault))?
+                    .body
             }
         };
         if element(&lock, "ObjectLockEnabled").as_deref() != Some("Enabled") {
@@ -267,6 +270,7 @@ impl Replicator {
         Ok(SourceDefaults {
             has_object_lock: access.bucket().object_lock,
             encryption,
+            token: self.service.route_token(access.bucket()).await?,
         })
     }
 
@@ -359,6 +363,7 @@ impl Replicator {
             permit: &permit,
             bucket: DestinationBucket::parse(rule.arn()).map_or("", |named| named.bucket),
             account: rule.account(),
+            route: Some(source.token.extend(None)),
         };
         tokio::select! {
             biased;

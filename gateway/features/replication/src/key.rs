@@ -27,7 +27,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_objects::ObjectKey;
 use cairn_objects::settings::{Replication, ReplicationRule};
-use cairn_service::replication::{self, replica_of};
+use cairn_service::replication::route::RouteToken;
+use cairn_service::replication::{self, origin_of};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::{ChangeEvent, EncryptionMode};
 
@@ -38,6 +39,7 @@ use self::source::SourceVersion;
 use crate::fault::{CUSTOMER_KEY, CopyFault, FaultKind};
 use crate::link::{DestinationLink, TaskReport};
 use crate::progress::ExistingVersions;
+use crate::remote::RemoteBucket;
 use crate::{rows, tuning};
 
 pub(crate) use self::adopt::is_copy;
@@ -83,6 +85,8 @@ struct KeyTask<'a> {
     key: ObjectKey,
     order: KeyOrder,
     history: KeyHistory,
+    /// The token of the source bucket, once a version was looked at.
+    token: RouteToken,
     /// Is set while the key is repaired.
     repair: Option<KeyRepair>,
     /// What this attempt knows about the newest version in a shared destination.
@@ -108,6 +112,7 @@ pub(crate) async fn update(link: Arc<DestinationLink>, order: KeyOrder) {
             link: &link,
             key,
             history: KeyHistory::new(name.clone()),
+            token: RouteToken::default(),
             repair: order.repair_until.clone().map(KeyRepair::new),
             order,
             top: ExpectedTop::Unknown,
@@ -264,6 +269,7 @@ impl KeyTask<'_> {
         if self.history.is_lost(version) && !sends_lost {
             return Ok(None);
         }
+        self.token = self.link.service.route_token(access.bucket()).await?;
         let mut source = SourceVersion::new(row, rule);
         if self.history.replica(version).is_some() {
             let followed = self.follow(&source).await;
@@ -281,8 +287,22 @@ impl KeyTask<'_> {
             );
             return Ok(None);
         }
+        source.is_from_destination = self.is_from_destination(origin_of(row)).await?;
         source.found = keeps.then_some((access, found));
         Ok(Some(source))
+    }
+
+    async fn is_from_destination(&self, origin: Option<&str>) -> Result<bool, CopyFault> {
+        let origin = origin.unwrap_or_default();
+        self.link.is_origin(origin, self.order.given_at).await
+    }
+
+    /// Returns the destination for the requests that create the replica of a version.
+    fn remote_for<'s>(&'s self, source: &'s SourceVersion<'_>) -> RemoteBucket<'s> {
+        RemoteBucket {
+            route: Some(self.token.extend(origin_of(&source.row))),
+            ..self.link.remote(Some(source.rule))
+        }
     }
 
     /// Returns whether a version that a rule selects is new enough for it.
@@ -319,12 +339,11 @@ impl KeyTask<'_> {
     }
 
     async fn send(&mut self, source: &mut SourceVersion<'_>) -> Result<(), CopyFault> {
-        if let Some(origin) = replica_of(&source.row) {
-            let is_origin = self.link.is_origin(origin);
+        if source.may_be_replica() {
             if self.adopt_original(source).await? {
                 return self.follow(source).await;
             }
-            if is_origin {
+            if source.is_from_destination {
                 self.give_up(source.version()).await;
                 return Ok(());
             }

@@ -12,6 +12,7 @@ use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
 use cairn_policy::Unknown;
 use cairn_service::access::{BucketRequest, Entry};
 use cairn_service::objects::{Found, FoundFor, Version};
+use cairn_service::replication::route;
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
 use cairn_world::lock;
@@ -114,12 +115,18 @@ impl DestinationLink {
             permit: &self.permit,
             bucket: DestinationBucket::parse(&self.row.arn).map_or("", |named| named.bucket),
             account: rule.and_then(ReplicationRule::account),
+            route: None,
         }
     }
 
-    /// Returns whether the destination is the store or the bucket that a replica names as its origin.
-    pub(crate) fn is_origin(&self, origin: &str) -> bool {
-        !origin.is_empty() && (origin == self.row.target || origin == self.row.arn)
+    /// Returns whether a change with this origin has come from or through the destination. What was learnt about the destination
+    /// before `since` does not count.
+    pub(crate) async fn is_origin(&self, origin: &str, since: Duration) -> Result<bool, CopyFault> {
+        if !route::is_route(origin) {
+            return Ok(!origin.is_empty() && (origin == self.row.target || origin == self.row.arn));
+        }
+        let fingerprint = self.versioning.require(&self.remote(None), since).await?;
+        Ok(fingerprint.is_some_and(|fingerprint| route::has_passed(origin, &fingerprint)))
     }
 
     pub(crate) fn report(&self, report: TaskReport) {
@@ -164,7 +171,10 @@ impl DestinationLink {
 
     /// Checks that the destination keeps versions. What was learnt before `since` does not count.
     pub(crate) async fn require_versioning(&self, since: Duration) -> Result<(), CopyFault> {
-        self.versioning.require(&self.remote(None), since).await
+        self.versioning
+            .require(&self.remote(None), since)
+            .await
+            .map(drop)
     }
 
     /// Checks that the destination keeps versions at this moment.

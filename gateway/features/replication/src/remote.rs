@@ -12,6 +12,7 @@ use cairn_objects::VersionId;
 use cairn_remote::s3::{Answer, Call, Payload};
 use cairn_s3::client::writes::{self, StoredPart, element};
 use cairn_s3::client::{Page, StoredVersion, parse_page};
+use cairn_service::replication::route::ROUTE_HEADER;
 use cairn_world::{Clock, lock};
 use http::{HeaderMap, HeaderValue, Method};
 
@@ -97,6 +98,8 @@ pub(crate) struct RemoteBucket<'a> {
     pub(crate) bucket: &'a str,
     /// The account that must own the bucket.
     pub(crate) account: Option<&'a str>,
+    /// The route of the change that the requests send.
+    pub(crate) route: Option<String>,
 }
 
 /// Adds a header, unless no header can have this value.
@@ -158,6 +161,9 @@ impl RemoteBucket<'_> {
         if let Some(account) = self.account {
             set(&mut call.headers, "x-amz-expected-bucket-owner", account);
         }
+        if let Some(route) = &self.route {
+            set(&mut call.headers, ROUTE_HEADER, route);
+        }
         let wait = self.line.admit(&call);
         if !wait.is_zero() {
             self.permit.clock.sleep(wait).await;
@@ -181,12 +187,12 @@ impl RemoteBucket<'_> {
     }
 
     /// Reads a setting of the bucket.
-    pub(crate) async fn setting(&self, parameter: &'static str) -> Result<Bytes, CopyFault> {
+    pub(crate) async fn setting(&self, parameter: &'static str) -> Result<Answer, CopyFault> {
         let read = self.send(Call {
             query: vec![(parameter, String::new())],
             ..Call::default()
         });
-        Ok(read.await?.body)
+        read.await
     }
 
     /// Describes a version, or the current object. Returns `None` if there is none.

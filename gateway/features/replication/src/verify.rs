@@ -160,6 +160,7 @@ impl Replicator {
                 permit: &permit,
                 bucket: DestinationBucket::parse(&destination.arn).map_or("", |named| named.bucket),
                 account: None,
+                route: None,
             },
             known: KnownVersions::default(),
         };

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_model::planted::{Bug, planted};
 use cairn_s3::client::writes::element;
+use cairn_service::replication::route::FINGERPRINT_HEADER;
 use tokio::sync::Mutex;
 
 use crate::fault::CopyFault;
@@ -17,7 +18,7 @@ use crate::tuning;
 struct Check {
     sent_at: Duration,
     answered_at: Duration,
-    outcome: Result<(), CopyFault>,
+    outcome: Result<Option<String>, CopyFault>,
 }
 
 /// The last check of a destination, which the tasks of all keys share.
@@ -27,12 +28,13 @@ pub(crate) struct VersioningGuard {
 }
 
 impl VersioningGuard {
-    /// Checks that versioning is enabled, by a recent request that was not sent before `since`.
+    /// Checks that versioning is enabled, by a recent request that was not sent before `since`. Returns the fingerprint
+    /// by which the destination is recognised in routes.
     pub(crate) async fn require(
         &self,
         remote: &RemoteBucket<'_>,
         since: Duration,
-    ) -> Result<(), CopyFault> {
+    ) -> Result<Option<String>, CopyFault> {
         let clock = &remote.permit.clock;
         let mut last = self.last.lock().await;
         let now = clock.monotonic();
@@ -42,10 +44,11 @@ impl VersioningGuard {
         {
             return check.outcome.clone();
         }
-        let outcome = match is_enabled(remote).await {
-            Ok(true) => Ok(()),
-            Ok(false) if planted(Bug::ReplicaWithoutVersion) => Ok(()),
-            Ok(false) => Err(CopyFault::not_versioned(
+        let outcome = match read(remote).await {
+            Ok(state) if state.is_enabled || planted(Bug::ReplicaWithoutVersion) => {
+                Ok(state.fingerprint)
+            }
+            Ok(_) => Err(CopyFault::not_versioned(
                 "Versioning is not enabled in the destination.",
             )),
             Err(mut fault) => {
@@ -62,8 +65,19 @@ impl VersioningGuard {
     }
 }
 
+/// A destination's response to `GetBucketVersioning`.
+#[derive(Debug)]
+pub(crate) struct VersioningState {
+    pub(crate) is_enabled: bool,
+    /// Only a bucket of Cairn that has rules of its own shows a fingerprint.
+    pub(crate) fingerprint: Option<String>,
+}
+
 /// Asks a destination whether its versioning is enabled.
-pub(crate) async fn is_enabled(remote: &RemoteBucket<'_>) -> Result<bool, CopyFault> {
-    let document = remote.setting("versioning").await?;
-    Ok(element(&document, "Status").as_deref() == Some("Enabled"))
+pub(crate) async fn read(remote: &RemoteBucket<'_>) -> Result<VersioningState, CopyFault> {
+    let answer = remote.setting("versioning").await?;
+    Ok(VersioningState {
+        is_enabled: element(&answer.body, "Status").as_deref() == Some("Enabled"),
+        fingerprint: answer.header(FINGERPRINT_HEADER).map(str::to_owned),
+    })
 }

@@ -8,7 +8,7 @@ use cairn_objects::settings::Replication;
 use cairn_remote::s3::Answer;
 use cairn_s3::client::{StoredVersion, writes};
 use cairn_service::attributes;
-use cairn_service::replication::{self, replica_of};
+use cairn_service::replication;
 use cairn_wire::metadata::{Encryption, EncryptionMode, Object, ReplicaDetails};
 use http::HeaderName;
 
@@ -105,7 +105,7 @@ impl KeyTask<'_> {
         rules: &Replication,
         missing: &[SourceVersion<'_>],
     ) -> Result<(), CopyFault> {
-        let own = missing.iter().filter(|one| replica_of(&one.row).is_none());
+        let own = missing.iter().filter(|one| !one.may_be_replica());
         let mut sources: Vec<&SourceVersion<'_>> = own.collect();
         let is_doubtful = |one: &&SourceVersion<'_>| {
             self.interruptions > 0

@@ -152,14 +152,17 @@ impl Replica<'_> {
 
 impl KeyTask<'_> {
     /// Returns whether the changes of a version have come from the destination. Sending them back could undo newer ones.
-    fn is_echo(&self, source: &SourceVersion<'_>, row: &wire::Replica) -> bool {
+    async fn is_echo(
+        &self,
+        source: &SourceVersion<'_>,
+        row: &wire::Replica,
+    ) -> Result<bool, CopyFault> {
         let is_passed_on = replica_of(&source.row).is_some() && !row.is_original;
-        match self.order.named.get(source.version()) {
+        Ok(match self.order.named.get(source.version()) {
             Some(Some(origin)) if origin.is_empty() => !is_passed_on,
-            Some(Some(origin)) => self.link.is_origin(origin),
-            Some(None) => false,
+            Some(origin) => self.is_from_destination(origin.as_deref()).await?,
             None => row.is_original,
-        }
+        })
     }
 
     /// Sends the details of a version that its replica does not have.
@@ -169,7 +172,7 @@ impl KeyTask<'_> {
         };
         let had = row.details.unwrap_or_default();
         let has = replication::details(&source.row);
-        if had != has && !self.is_echo(source, row) {
+        if had != has && !self.is_echo(source, row).await? {
             match self
                 .send_details(source, &row.target_version, had, has)
                 .await
@@ -195,8 +198,17 @@ impl KeyTask<'_> {
         had: ReplicaDetails,
         has: ReplicaDetails,
     ) -> Result<(), CopyFault> {
+        // The details have the route of their change, which can have begun elsewhere than the version.
+        let origin = self
+            .order
+            .named
+            .get(source.version())
+            .and_then(Option::as_deref);
         let replica = Replica {
-            remote: self.link.remote(Some(source.rule)),
+            remote: RemoteBucket {
+                route: Some(self.token.extend(origin)),
+                ..self.link.remote(Some(source.rule))
+            },
             key: self.key.as_str(),
             version,
         };

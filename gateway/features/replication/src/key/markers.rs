@@ -7,7 +7,7 @@ use cairn_model::planted::{Bug, planted};
 use cairn_objects::VersionId;
 use cairn_remote::s3::Answer;
 use cairn_s3::client::StoredVersion;
-use cairn_service::replication::{DELETION_WAITS, replica_of};
+use cairn_service::replication::{DELETION_WAITS, origin_of, replica_of};
 use cairn_service::version_scan::{ScanStart, VersionScan};
 use cairn_wire::metadata::{ListedVersion, Replica, ReplicaDetails, ReplicaFailure};
 
@@ -106,7 +106,7 @@ impl KeyTask<'_> {
         if own.is_some_and(|own| own.version >= source.version()) {
             return Ok(MarkerOutcome::LeftOut);
         }
-        let remote = self.link.remote(Some(source.rule));
+        let remote = self.remote_for(source);
         let key = self.key.as_str();
         let current = remote.head(key, None).await?;
         let may_send = match &current {
@@ -187,16 +187,16 @@ impl KeyTask<'_> {
         below.retain(|listed| listed.key == self.order.key);
         // With three stores, both sides can have the object from the third.
         let is_replica_there = current.header("x-amz-replication-status") == Some("REPLICA");
-        let is_known_there =
-            |origin: &str| origin.is_empty() || self.link.is_origin(origin) || is_replica_there;
         for listed in &below {
             let (_, found) = self.link.find(&self.key, &listed.version).await?;
-            // Another site can have sent a version before this one had the rule.
-            let is_shared = |row| {
-                (rows::is_shared(&self.link.row) || replica_of(row).is_some_and(is_known_there))
-                    && is_copy(row, current)
+            let Some(row) = found.row().filter(|row| is_copy(row, current)) else {
+                continue;
             };
-            if found.row().is_some_and(is_shared) {
+            // Another site can have sent a version before this one had the rule.
+            if rows::is_shared(&self.link.row)
+                || replica_of(row).is_some_and(|origin| origin.is_empty() || is_replica_there)
+                || self.is_from_destination(origin_of(row)).await?
+            {
                 let remote = self.link.remote(None);
                 let most = VERSIONS_BELOW_MAX as usize + 1;
                 let there = remote.versions(self.key.as_str(), None, most).await?;

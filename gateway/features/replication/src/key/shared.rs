@@ -8,7 +8,6 @@ use cairn_model::planted::{Bug, planted};
 use cairn_objects::VersionId;
 use cairn_objects::settings::Replication;
 use cairn_s3::client::StoredVersion;
-use cairn_service::replication::replica_of;
 use cairn_wire::metadata::ReplicaDetails;
 
 use super::adopt::{is_same, listed, outline};
@@ -49,7 +48,7 @@ impl KeyTask<'_> {
         rules: &Replication,
         missing: &[SourceVersion<'_>],
     ) -> Result<(), CopyFault> {
-        let own = missing.iter().filter(|one| replica_of(&one.row).is_none());
+        let own = missing.iter().filter(|one| !one.may_be_replica());
         let sources: Vec<&SourceVersion<'_>> = own.collect();
         if missing.is_empty() || planted(Bug::ReplicaSentTwice) {
             return Ok(());

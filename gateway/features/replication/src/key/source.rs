@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_objects::settings::ReplicationRule;
-use cairn_service::BucketAccess;
 use cairn_service::objects::Found;
 use cairn_service::version_scan::{ScanStart, VersionScan};
+use cairn_service::{BucketAccess, replication};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use http::HeaderMap;
@@ -32,6 +32,8 @@ pub(super) struct SourceVersion<'r> {
     pub(super) found: Option<(BucketAccess, Found)>,
     /// The conditions of the request that makes its replica current.
     pub(super) conditions: HeaderMap,
+    /// Whether it has come from or through the destination. This is known only for a version without a replica.
+    pub(super) is_from_destination: bool,
 }
 
 impl<'r> SourceVersion<'r> {
@@ -44,7 +46,13 @@ impl<'r> SourceVersion<'r> {
             rule,
             found: None,
             conditions: HeaderMap::new(),
+            is_from_destination: false,
         }
+    }
+
+    /// Returns whether the destination can have the original of this version, instead of a replica.
+    pub(super) fn may_be_replica(&self) -> bool {
+        self.is_from_destination || replication::replica_of(&self.row).is_some()
     }
 
     pub(super) fn version(&self) -> &Bytes {

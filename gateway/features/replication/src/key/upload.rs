@@ -292,7 +292,7 @@ impl KeyTask<'_> {
         range: Range<u64>,
         mut call: Call,
     ) -> Result<Answer, CopyFault> {
-        let remote = self.link.remote(Some(source.rule));
+        let remote = self.remote_for(source);
         let length = range.end - range.start;
         let is_long = length > tuning::WHOLE_LEN_MAX;
         let _place = if is_long {
@@ -434,7 +434,7 @@ impl KeyTask<'_> {
         completion.payload = Payload::Whole(writes::completion(&sent));
         completion.headers = completion_headers(checksum, has_checksums);
         completion.headers.extend(source.conditions.clone());
-        let remote = self.link.remote(Some(source.rule));
+        let remote = self.remote_for(source);
         self.link.require_versioning_now().await?;
         let fault = match remote.complete_upload(self.key.as_str(), completion).await {
             Ok(answer) => return Ok(answer),

@@ -74,6 +74,7 @@ async fn a_completion_without_a_result_is_repeated() {
         permit: &SendPermit::new(clock, Duration::MAX),
         bucket: "copy",
         account: None,
+        route: None,
     };
     fixture.there().intercept = Some(|_| {
         let mut cut = answer(200, "<?xml version=\"1.0\"?>  ");

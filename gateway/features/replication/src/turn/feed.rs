@@ -9,6 +9,7 @@ use cairn_objects::settings::{Candidate, Replication};
 use cairn_service::Service;
 use cairn_service::changes::{ChangePage, ChangeReader};
 use cairn_service::replication::is_waiting_deletion;
+use cairn_service::replication::route::is_route;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use tokio::sync::mpsc;
@@ -173,7 +174,8 @@ impl DestinationTurn<'_> {
         let reported = self.progress.reported.bytes.clone();
         for change in self.window.overdue(&reported, before_ms) {
             let rule = rules.rule_for_key(&self.link.row.arn, &change.key);
-            let is_own_write = is_write(change) && change.replica_of.is_none();
+            let is_own_write =
+                is_write(change) && change.replica_of.as_deref().is_none_or(is_route);
             if is_own_write && let Some(rule) = rule.filter(|rule| rule.reports_delays()) {
                 self.unsaved
                     .push_back(TaskReport::Event(Box::new(wire::ChangeRecord {

@@ -8,7 +8,7 @@ use cairn_objects::VersionId;
 use cairn_objects::settings::Replication;
 use cairn_s3::client::StoredVersion;
 use cairn_service::Service;
-use cairn_service::replication::{is_waiting_deletion, replica_of, rule_for};
+use cairn_service::replication::{is_waiting_deletion, origin_of, route, rule_for};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ListedVersion;
 use cairn_wire::metadata::find_version::Which;
@@ -17,7 +17,7 @@ use crate::fault::{CopyFault, FaultKind};
 use crate::key::rule_without_kms_key;
 use crate::presence::{self, KnownDamage, KnownVersions};
 use crate::remote::RemoteBucket;
-use crate::rows;
+use crate::{rows, versioning};
 
 /// What the comparison of a version shows.
 #[derive(Debug)]
@@ -137,8 +137,14 @@ impl PageComparison<'_> {
         let rule = rule_for(self.rules, arn, source).or(without_key);
         let is_selected =
             rule.is_some_and(|rule| version.version > beginning || rule.copies_existing());
-        let is_from_there = replica_of(source)
-            .is_some_and(|origin| !origin.is_empty() && (origin == arn || origin == target));
+        let is_from_there = match origin_of(source) {
+            Some(origin) if is_selected && route::is_route(origin) => {
+                let fingerprint = versioning::read(&self.remote).await?.fingerprint;
+                fingerprint.is_some_and(|fingerprint| route::has_passed(origin, &fingerprint))
+            }
+            Some(origin) => !origin.is_empty() && (origin == arn || origin == target),
+            None => false,
+        };
         // A marker is not sent if there is nothing to hide, so only the current one matters.
         if !is_selected || is_from_there || version.delete_marker && !version.latest {
             return Ok(Finding::NotSelected);
