@@ -52,14 +52,14 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
         SiteCommand::Join(args) => return joining::join(&client, args),
         SiteCommand::Leave { force } => return joining::leave(&client, force),
         SiteCommand::List => show(&client.fetch("/v1/sites")?),
-        SiteCommand::Remove { site } => {
+        SiteCommand::Remove { site, force } => {
+            let path = format!("{}?force={force}", of_site(&site));
             let before: Report = client.fetch("/v1/sites")?;
-            let mut after: Report = read(&client.call("DELETE", &of_site(&site), Vec::new())?)?;
+            let mut after: Report = read(&client.call("DELETE", &path, Vec::new())?)?;
             // The owed versions of this site follow below.
             after.lost.clone_from(&before.lost);
             show(&after);
             lacks::show_parted(&before, &after.peers);
-            unreadable::warn_of_parting(&before, Some(&site));
         }
         SiteCommand::Address { site, addresses } => {
             let request = NewSite {

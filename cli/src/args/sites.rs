@@ -34,7 +34,7 @@ pub(crate) enum SiteCommand {
     Join(SiteJoinArgs),
     /// Leave the multi-site deployment and become an independent store, keeping all buckets, accounts and keys
     Leave {
-        /// Leave even if changes are still pending or another site is unreachable
+        /// Leave even if changes are still pending, another site is unreachable, or a site has unreadable data
         #[arg(long)]
         force: bool,
     },
@@ -46,6 +46,9 @@ pub(crate) enum SiteCommand {
         /// Site name or ID
         #[arg(value_parser = setting::word())]
         site: String,
+        /// Remove the site even if its changes are still arriving, or one of the two sites has unreadable data
+        #[arg(long)]
+        force: bool,
     },
     /// Replace the addresses of this site or another site
     Address {

@@ -87,7 +87,7 @@ fn lose_the_sender(is_removed: bool) {
     archive.server = site.start();
     archive.relay.lead_to(Some(archive.client().authority()));
     if is_removed {
-        must_run(&mut left.site(&["remove", name]));
+        must_run(&mut left.site(&["remove", name, "--force"]));
     }
     delete(&left.client, "east");
     put(&left.client, "west", "3");
@@ -124,7 +124,7 @@ fn a_removed_site_sends_nothing_to_the_archive_when_it_starts_again() {
     pair.set_cut(true);
     put(pair.there(), "key", "stale");
     pair.west.kill_nine_now();
-    must_run(&mut pair.east.site(&["remove", "west"]));
+    must_run(&mut pair.east.site(&["remove", "west", "--force"]));
     pair.set_cut(false);
     archive.server = site.start();
     archive.relay.lead_to(Some(archive.client().authority()));

@@ -154,7 +154,7 @@ fn a_removal_replaces_the_keys_of_all_sites() {
     must_work(pair.here(), &of_north);
     must_work(pair.there(), &old);
 
-    must_run(&mut pair.east.site(&["remove", "north"]));
+    must_run(&mut pair.east.site(&["remove", "north", "--force"]));
     let new = temporary(pair.here(), &keys, &assume);
     for site in [pair.here(), pair.there()] {
         must_end(site, &old);

@@ -100,10 +100,10 @@ fn data_that_both_sites_have_lost_is_never_called_equal() {
             .then_some(())
             .ok_or(listed.clone())
     });
-    let removed = pair.east.site(&["remove", "west"]).output().unwrap();
-    let said = String::from_utf8_lossy(&removed.stderr);
-    assert!(
-        removed.status.success() && said.contains("no longer heal them from west"),
-        "{said}"
-    );
+    for words in [&["remove", "west"][..], &["leave"]] {
+        let said = must_fail(&mut pair.east.site(words));
+        assert!(said.contains("no longer heal them from west"), "{said}");
+    }
+    let removed = pair.east.site(&["remove", "west", "--force"]).output();
+    assert!(removed.unwrap().status.success());
 }

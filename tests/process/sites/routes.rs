@@ -87,7 +87,7 @@ fn a_site_without_an_address_invites_one_with_only_an_s3_port_and_tells_it_of_it
     home.kill_nine_now();
     let home = sites[0].start();
     exchange(&[&home, &hub], "key");
-    must_run(&mut home.site(&["remove", "hub"]));
+    must_run(&mut home.site(&["remove", "hub", "--force"]));
     assert_closed(&hub, &object("PUT", "key"), "removed");
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_api::sites::{Report, State};
+use cairn_api::sites::State;
 use cairn_compat_suite::Call;
 use cairn_wire::metadata::AcceptClock;
 use cairn_wire::metadata::entry::Command;
@@ -290,12 +290,11 @@ impl World {
         }
         let mut old = self.sites.remove(place);
         old.cluster.crash_all(End::PowerCut);
-        let path = format!("v1/sites/{}", old.door.name);
         self.sites
             .first()
             .unwrap()
             .door
-            .admin::<Report>("DELETE", &path, None)
+            .remove_site(&old.door.name)
             .await?;
         let clients = self.clients(BUSY);
         let site = self.create_site(place).await?;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use cairn_compat_suite::{Call, xml};
 use cairn_tests::sites::iam;
-use serde_json::Value;
 
 use super::World;
 use crate::machine::End;
@@ -47,9 +46,7 @@ impl World {
 
         let mut third = self.sites.pop().unwrap();
         third.cluster.crash_all(End::PowerCut);
-        other
-            .admin::<Value>("DELETE", &format!("v1/sites/{}", third.door.name), None)
-            .await?;
+        other.remove_site(&third.door.name).await?;
         tokio::time::sleep(MOMENT).await;
         if other.ask(old).await?.status == 200 {
             return Err("credentials work that a removed site can forge".to_owned());

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_api::sites::Report;
 use cairn_compat_suite::Call;
 use cairn_fakes::key_states;
 use cairn_state::keyspace::KeyKind as _;
@@ -112,8 +111,7 @@ impl World {
         self.end_faults();
         let pause = Duration::from_millis(self.random.below(10_000));
         self.watch(&mut loss, pause).await?;
-        let path = format!("v1/sites/{}", lost.door.name);
-        self.door(0).admin::<Report>("DELETE", &path, None).await?;
+        self.door(0).remove_site(&lost.door.name).await?;
         self.check_survivors(&mut loss).await?;
         self.check_repairs().await?;
         self.ignore_removed_site(lost).await

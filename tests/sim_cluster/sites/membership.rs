@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_api::sites::Report;
 use cairn_compat_suite::Call;
 use cairn_tests::sites::iam;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::World;
 use super::clients::{BUSY, of_version};
@@ -102,9 +102,7 @@ impl World {
         )
         .await?;
         self.wan.isolate(away.place);
-        first
-            .admin::<Value>("DELETE", &format!("v1/sites/{}", away.name), None)
-            .await?;
+        first.remove_site(&away.name).await?;
         first
             .must(iam::call(&format!(
                 "DeleteAccessKey {user} AccessKeyId={}",

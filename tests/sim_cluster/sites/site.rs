@@ -108,6 +108,12 @@ impl Door {
             .map_err(|error| format!("{path}: {error}"))
     }
 
+    /// Removes a site, whatever it has not delivered yet.
+    pub(crate) async fn remove_site(&self, name: &str) -> Result<Answer, String> {
+        let call = Call::new("DELETE", &format!("v1/sites/{name}"));
+        self.must(call.query("force", "true")).await
+    }
+
     pub(crate) async fn report(&self) -> Result<Report, String> {
         self.admin("GET", "v1/sites", None).await
     }

@@ -125,12 +125,8 @@ pub(super) fn leave(client: &Client, force: bool) -> Result<(), Fatal> {
     );
     if force {
         console::notice("Its buckets lack what had not arrived from the other sites.");
-    }
-    let mut missing = before.peers.iter().flat_map(|peer| &peer.missing);
-    if force || missing.any(|missing| missing.owed_versions > 0) {
         super::lacks::show_parted(&before, &[]);
     }
-    super::unreadable::warn_of_parting(&before, None);
     if departure.needs_removal {
         console::notice(format_args!(
             "No other site has heard of it. Run `cairn site remove {}` at one of them.",

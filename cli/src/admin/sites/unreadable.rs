@@ -1,6 +1,6 @@
 //! What `cairn site` says about chunks that a site cannot read.
 
-use cairn_api::sites::{PeerReport, Report};
+use cairn_api::sites::Report;
 
 use crate::console::{self, printable};
 
@@ -28,43 +28,10 @@ pub(super) fn show(report: &Report) {
     }
 }
 
-fn warnings(before: &Report, removed: Option<&str>) -> Vec<String> {
-    let is_parted = |peer: &&PeerReport| {
-        removed.is_none_or(|site| {
-            let names = [&peer.site.name, &peer.site.id];
-            names
-                .iter()
-                .any(|name| name.eq_ignore_ascii_case(site.trim()))
-        })
-    };
-    let mut warnings = Vec::new();
-    for peer in before.peers.iter().filter(is_parted) {
-        let name = printable(&peer.site.name);
-        if let Some(chunks) = count(before.unreadable_chunks) {
-            warnings.push(format!(
-                "WARNING: This site has unreadable chunks ({chunks}), and can no longer heal them from {name}. \
-                 Keep the data of {name} until `cairn admin lost` lists nothing here."
-            ));
-        }
-        if let Some(chunks) = count(peer.unreadable_chunks) {
-            warnings.push(format!(
-                "WARNING: {name} had unreadable chunks ({chunks}), and can no longer heal them from this site. \
-                 If {name} stays in use, keep the data of this site until `cairn admin lost` lists nothing there."
-            ));
-        }
-    }
-    warnings
-}
-
-/// Warns that sites no longer heal each other, after one was removed or else this one has left.
-pub(super) fn warn_of_parting(before: &Report, removed: Option<&str>) {
-    for warning in warnings(before, removed) {
-        console::notice(warning);
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use cairn_api::sites::PeerReport;
+
     use super::*;
 
     fn report(here: Option<u64>, there: [Option<u64>; 2]) -> Report {
@@ -86,11 +53,9 @@ mod tests {
     #[test]
     fn only_sites_with_unreadable_chunks_are_named() {
         let healthy = report(Some(0), [Some(0), None]);
-        assert!(states(&healthy).is_empty() && warnings(&healthy, None).is_empty());
+        assert!(states(&healthy).is_empty());
         let damaged = report(Some(3), [Some(2), None]);
         assert!(states(&damaged)[0].contains("this site cannot read: 3"));
         assert!(states(&damaged)[1].contains("west could not read at the last contact: 2"));
-        let counts = [Some("North"), Some("west"), None].map(|site| warnings(&damaged, site).len());
-        assert_eq!(counts, [1, 2, 3]);
     }
 }

@@ -41,6 +41,7 @@ impl Exchange {
         if self.state().await? != State::Removed && members.peers().next().is_some() {
             if !request.force && !planted(Bug::ExchangeLeavesEarly) {
                 self.exchange_last_changes(&members).await?;
+                self.check_departure().await?;
             }
             let mut calls = Vec::new();
             for peer in members.peers() {

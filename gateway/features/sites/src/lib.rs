@@ -49,6 +49,7 @@ mod offers;
 mod orders;
 mod owed;
 mod pacer;
+mod parting;
 mod position;
 mod puller;
 mod queues;

@@ -122,10 +122,13 @@ pub(crate) async fn relocate(
 
 /// Removes another site permanently
 ///
-/// The site need not be reachable.
+/// The site need not be reachable. The removal is refused while one of the two sites is known to need the other's data.
 #[utoipa::path(
     delete, path = "/v1/sites/{name}", operation_id = "removeSite", tag = "sites",
-    params(("name" = String, Path, example = "west")),
+    params(
+        ("name" = String, Path, example = "west"),
+        ("force" = Option<bool>, Query, description = "Removes the site although data can be lost.")
+    ),
     responses((status = 200, body = Report))
 )]
 pub(crate) async fn remove(
@@ -133,7 +136,11 @@ pub(crate) async fn remove(
     Path(name): Path<String>,
     request: Request<Body>,
 ) -> Answer {
+    let query = Query::try_from(request.uri().query());
     admit(&gateway, request).await?;
+    if query?.get("force") != Some("true") {
+        gateway.exchange.check_removal(&name).await?;
+    }
     gateway.exchange.remove(&name).await?;
     done(gateway.exchange.report().await)
 }
