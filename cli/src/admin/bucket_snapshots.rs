@@ -31,8 +31,8 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
             other,
             prefix,
         } => {
-            warn_if_incomplete(client, &snapshot);
-            diff(client, &snapshot, other.as_deref(), &prefix)
+            diff(client, &snapshot, other.as_deref(), &prefix)?;
+            require_complete(client, &snapshot, other.as_deref())
         }
         BucketSnapshotCommand::Restore {
             snapshot,
@@ -40,7 +40,6 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
             trial,
             waiting,
         } => {
-            warn_if_incomplete(client, &snapshot);
             let objects = json!({ "bucket": snapshot.bucket, "prefix": prefix });
             let specification = json!({ "objects": objects, "snapshot": snapshot.name });
             let job = NewJob {
@@ -49,20 +48,22 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
                 ..NewJob::default()
             };
             if trial.dry_run {
-                return jobs::dry_run(client, job);
+                jobs::dry_run(client, job)?;
+            } else {
+                let job = client.submit("POST", "/v1/jobs", &job)?;
+                jobs::attend(client, &job, waiting.waits(Waiting::Wait))?;
             }
-            let job = client.submit("POST", "/v1/jobs", &job)?;
-            jobs::attend(client, &job, waiting.waits(Waiting::Wait))
+            require_complete(client, &snapshot, None)
         }
         BucketSnapshotCommand::Fork {
             snapshot,
             to,
             waiting,
         } => {
-            warn_if_incomplete(client, &snapshot);
             let path = format!("{}/fork", path(&snapshot));
             let job: Job = client.submit("POST", &path, &json!({ "to": to }))?;
-            jobs::attend(client, &job, waiting.waits(Waiting::Wait))
+            jobs::attend(client, &job, waiting.waits(Waiting::Wait))?;
+            require_complete(client, &snapshot, None)
         }
         BucketSnapshotCommand::Delete(snapshot) => client
             .call("DELETE", &path(&snapshot), Vec::new())
@@ -142,18 +143,23 @@ fn diff(
     Ok(())
 }
 
-fn warn_if_incomplete(client: &Client, snapshot: &BucketSnapshotArgs) {
-    // A user that is limited to a prefix may not list the snapshots. The command's own request reports other failures.
+/// Fails a command that has used an incomplete snapshot. Nothing can complete such a snapshot, so the command first does what
+/// it can.
+fn require_complete(
+    client: &Client,
+    snapshot: &BucketSnapshotArgs,
+    other: Option<&str>,
+) -> Result<(), Fatal> {
+    // A user that is limited to a prefix may not list the snapshots.
     let Ok(listing) = client.fetch::<BucketSnapshots>(&path_of_all(&snapshot.bucket)) else {
-        return;
+        return Ok(());
     };
-    if listing
-        .snapshots
-        .iter()
-        .any(|one| one.name == snapshot.name && one.state == BucketSnapshotState::Incomplete)
-    {
-        console::notice(
-            "the snapshot is incomplete: another site has deleted some of its versions",
-        );
-    }
+    let incomplete = listing.snapshots.iter().find(|one| {
+        (one.name == snapshot.name || Some(one.name.as_str()) == other)
+            && one.state == BucketSnapshotState::Incomplete
+    });
+    incomplete.map_or(Ok(()), |one| {
+        let why = "the snapshot is incomplete, because another site has deleted some of its versions. In the result, those keys are missing or have another version";
+        Err(Fatal::new(&one.name, why))
+    })
 }

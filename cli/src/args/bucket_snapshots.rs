@@ -81,6 +81,9 @@ pub(crate) struct ScheduleArgs {
     /// Number of snapshots to keep. The schedule deletes its older snapshots, unless a job is reading them
     #[arg(long, value_name = "N", requires = "every")]
     pub(crate) keep: Option<u32>,
+    /// Allow a lower --keep to delete existing snapshots
+    #[arg(long, requires = "keep")]
+    pub(crate) force: bool,
     /// Remove the schedule. Existing snapshots are kept
     #[arg(long, conflicts_with_all = ["every", "keep"])]
     pub(crate) off: bool,

@@ -86,6 +86,9 @@ pub struct NewBucketSnapshotSchedule {
     #[serde(deserialize_with = "crate::typed::count")]
     #[schema(required, value_type = Value)]
     pub keep: Option<u64>,
+    /// Allows a lower `keep` to delete existing snapshots.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 /// When snapshots are created, and how many of them are kept.

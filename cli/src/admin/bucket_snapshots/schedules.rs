@@ -22,6 +22,7 @@ pub(super) fn run(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
     let schedule = NewBucketSnapshotSchedule {
         every: Some(every.to_string()),
         keep: args.keep.map(u64::from),
+        force: args.force,
     };
     let change: BucketSnapshotScheduleChange = client.submit("PUT", &path(args), &schedule)?;
     console::report(&change, |change| print(&change.schedule));

@@ -133,7 +133,7 @@ class SnapshotPage {
       // The page may be older than a schedule that somebody else has added.
       await this.draw()
       if (!schedule && isTaken(name.value.trim())) throw new Error('A schedule with this name already exists.')
-      const changed = await json('PUT', this.schedulePath(name.value.trim()), { every: every.value, keep: keep.value })
+      const changed = await json('PUT', this.schedulePath(name.value.trim()), { every: every.value, keep: keep.value, force: !loss.hidden })
       await this.draw()
       if (changed.deleted_snapshots?.length) tell(`${plural(changed.deleted_snapshots.length, 'snapshot')} deleted`)
       if (changed.earlier_snapshots) tell(`Kept until you delete them: ${plural(changed.earlier_snapshots, 'snapshot')} from before this change`)

@@ -119,6 +119,43 @@ impl BucketSnapshots<'_> {
         Ok(all.into_iter().map(|stored| stored.document).collect())
     }
 
+    /// Refuses a new schedule that would delete snapshots which the present schedule keeps.
+    ///
+    /// # Errors
+    /// `InvalidBucketState` with the commands that do what was probably meant, and `AccessDenied`.
+    #[boxed]
+    pub async fn check_lower_keep(
+        &self,
+        name: &ScheduleName,
+        every_seconds: u64,
+        keep: u64,
+    ) -> Result<(), S3Error> {
+        self.check(&ACTIONS).await?;
+        // The snapshots of another period stay.
+        let is_lowered = |present: &ScheduleDocument| {
+            present.name == *name
+                && present.every_seconds == every_seconds
+                && (1..present.keep).contains(&keep)
+        };
+        let Some(present) = self.schedules().await?.into_iter().find(is_lowered) else {
+            return Ok(());
+        };
+        let owned = self.owned_by(&present).await?.len() as u64;
+        if owned <= keep {
+            return Ok(());
+        }
+        let message = format!(
+            "Keeping {keep} instead of {} snapshots would delete {} of them now. To add a second schedule, give it another --name. \
+             To delete the snapshots, run `cairn snapshot schedule {} --name {} --every {}m --keep {keep} --force`.",
+            present.keep,
+            owned - keep,
+            present.bucket,
+            name.as_str(),
+            every_seconds / MINUTE
+        );
+        Err(S3Error::because(Code::InvalidBucketState, message))
+    }
+
     /// Replaces the schedule with this name, and carries it out at once, so that the caller learns if it cannot work.
     ///
     /// # Errors

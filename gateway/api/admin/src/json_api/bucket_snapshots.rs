@@ -260,12 +260,14 @@ async fn set_schedule(
     let (document, origin) = admit(gateway, request).await?;
     let snapshots = BucketSnapshots::open(&gateway.service, &origin, bucket, None).await?;
     let name = ScheduleName::parse(name)?;
-    let NewBucketSnapshotSchedule { every, keep } =
+    let NewBucketSnapshotSchedule { every, keep, force } =
         json::read(&document, "a schedule").map_err(ApiError::invalid)?;
     let every = typed::interval(&every.unwrap_or_default()).map_err(ApiError::invalid)?;
-    let change = snapshots
-        .put_schedule(&name, every, keep.unwrap_or_default())
-        .await?;
+    let keep = keep.unwrap_or_default();
+    if !force {
+        snapshots.check_lower_keep(&name, every, keep).await?;
+    }
+    let change = snapshots.put_schedule(&name, every, keep).await?;
     gateway.jobs.require(JOB_NAME).await?;
     reply(StatusCode::OK, &change)
 }

@@ -305,3 +305,24 @@ async fn a_schedule_can_be_replaced_and_removed_while_the_job_carries_it_out() {
         snapshots.put_schedule(&name, MINUTE, 2).await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lower_keep_is_refused_only_if_it_would_delete_snapshots() {
+    let gateway = TestGateway::new();
+    let _time = gateway.let_time_run();
+    let snapshots = open(&gateway).await;
+    snapshots
+        .put_schedule(&named("default"), MINUTE, 30)
+        .await
+        .unwrap();
+    pass_minutes(&gateway, 2).await;
+    for (name, every, keep, is_refused) in [
+        ("default", MINUTE, 2, true),
+        ("default", MINUTE, 3, false),
+        ("default", 2 * MINUTE, 1, false),
+        ("other", MINUTE, 1, false),
+    ] {
+        let checked = snapshots.check_lower_keep(&named(name), every, keep).await;
+        assert_eq!(checked.is_err(), is_refused, "{name} {every} {keep}");
+    }
+}
