@@ -261,7 +261,7 @@ fn applications_can_switch_before_everything_is_imported() {
     let usage = must_run(&mut server.admin(&["bucket", "usage", "photos"]));
     assert!(usage.contains("import unfinished"), "{usage}");
     // Another import finishes the work of one that was cancelled.
-    must_run(&mut server.admin(&["job", "cancel", &job]));
+    must_run(&mut server.admin(&["job", "cancel", &job, "--force"]));
     must_run(&mut import(&server, &source, &["--live"]));
     source.stop();
     assert_eq!(

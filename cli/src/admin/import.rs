@@ -1,13 +1,17 @@
 //! `cairn admin import`.
 
+use std::ops::ControlFlow;
+
 use cairn_api::caller::Caller;
 use cairn_api::imports::{Omission, OtherBuckets, OtherStore};
 use cairn_api::jobs::{Job, JobList, NewJob};
 use cairn_api::states::JobState;
+use cairn_api::usage::Usage;
 use cairn_gateway::MINIO_VOLUME;
 use cairn_host::text;
 use serde_json::{Value, json};
 
+use super::usage::encoded;
 use super::{Client, import_all, jobs, omissions};
 use crate::Fatal;
 use crate::args::{ImportArgs, MissingKeys, Waiting};
@@ -18,6 +22,9 @@ const MISSING_KEY: &str = "KMS.NotFoundException: ";
 
 /// What the refusals begin with for a bucket that Cairn does not have.
 const NOT_HERE: [&str; 2] = ["NoSuchBucket", "InvalidBucketName"];
+
+/// The kind of job that `--delete` submits.
+const DELETION: &str = "import-delete";
 
 /// The jobs of one command, which read from the same store.
 pub(super) struct Importer<'a> {
@@ -154,13 +161,12 @@ impl Importer<'_> {
 
     /// Lists the imported objects that the source no longer has, and deletes them after a confirmation.
     fn delete_withdrawn(&self) -> Result<(), Fatal> {
-        const KIND: &str = "import-delete";
         let (mut affected, mut count) = (Vec::new(), 0);
         for bucket in &self.listed.buckets {
             self.print_heading(bucket);
             let totals = match jobs::list_changes(
                 self.client,
-                self.job(KIND, bucket, MissingKeys::Skip.name()),
+                self.job(DELETION, bucket, MissingKeys::Skip.name()),
             ) {
                 Err(error) if NOT_HERE.iter().any(|code| error.has_code(code)) => {
                     continue;
@@ -185,7 +191,7 @@ impl Importer<'_> {
             ));
         }
         for bucket in affected {
-            let job = self.submit(KIND, bucket, MissingKeys::Skip.name())?;
+            let job = self.submit(DELETION, bucket, MissingKeys::Skip.name())?;
             jobs::follow(self.client, &job.name)?;
         }
         Ok(())
@@ -226,9 +232,16 @@ impl Importer<'_> {
     }
 
     fn job(&self, kind: &str, bucket: &str, missing_keys: &str) -> NewJob {
+        let mut specification = self.specification(bucket, missing_keys);
+        if kind == DELETION
+            && self.args.allow_empty
+            && let Some(fields) = specification.as_object_mut()
+        {
+            fields.insert("allow_empty".to_owned(), true.into());
+        }
         NewJob {
             kind: kind.to_owned(),
-            specification: self.specification(bucket, missing_keys),
+            specification,
             share: self.args.share,
             ..NewJob::default()
         }
@@ -278,8 +291,54 @@ impl Importer<'_> {
         self.submit("compare", bucket, MissingKeys::Skip.name())
     }
 
-    /// Submits an import. If KMS keys are missing here, and the user has not said what to do, they are offered.
+    /// Submits an import, and returns when applications can switch to the bucket of a live import.
     pub(super) fn import(&self, bucket: &str) -> Result<Job, Fatal> {
+        let job = self.submit_import(bucket)?;
+        if self.args.live {
+            self.await_live_bucket(&job.name, self.destination(bucket))?;
+        }
+        Ok(job)
+    }
+
+    /// Waits for the first step of a live import. Before that step, reads miss the source's objects and deletions have no effect.
+    fn await_live_bucket(&self, job: &str, bucket: &str) -> Result<(), Fatal> {
+        let usage_path = format!("/v1/buckets/{}/usage", encoded(bucket));
+        let stalled = jobs::poll(|| {
+            // The job is read first, because a problem after its first step is no obstacle.
+            let job: Job = match self.client.fetch(&format!("/v1/jobs/{}", encoded(job))) {
+                // A caller may be allowed to submit jobs, but not to see them.
+                Err(error) if error.has_code("AccessDenied") => {
+                    return Ok(ControlFlow::Break(None));
+                }
+                job => job?,
+            };
+            let usage = self.client.fetch::<Usage>(&usage_path);
+            // A caller that may not read the usage sees the first step end only by the counts of the job.
+            let has_begun =
+                job.status == JobState::Done || job.objects + job.skipped + job.failures > 0;
+            Ok(if has_begun || usage.is_ok_and(|usage| usage.importing) {
+                ControlFlow::Break(None)
+            } else if job.problem.is_some() || job.ended.is_some() || job.status == JobState::Paused
+            {
+                ControlFlow::Break(Some(job.problem.unwrap_or_else(|| job.status.to_string())))
+            } else {
+                ControlFlow::Continue(format!("{}: preparing {bucket}", job.name))
+            })
+        })?;
+        match stalled {
+            // A command that waits for the end of the job reports the problem there.
+            Some(problem) if !self.waits() => Err(Fatal::new(
+                job,
+                format_args!(
+                    "the bucket {bucket} does not serve the source's objects yet: {problem}"
+                ),
+            )),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Submits an import. If KMS keys are missing here, and the user has not said what to do, they are offered.
+    fn submit_import(&self, bucket: &str) -> Result<Job, Fatal> {
         if let Some(chosen) = self.args.missing_keys {
             return self.submit("import", bucket, chosen.name());
         }

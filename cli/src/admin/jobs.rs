@@ -39,7 +39,8 @@ pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
             conclude(client, &wait(client, &name, progress)?)
         }
         JobCommand::Resume { name, .. } => steer(client, &name, "/resume"),
-        JobCommand::Cancel { name } => steer(client, &name, "/cancel"),
+        JobCommand::Cancel { name, force: true } => steer(client, &name, "/cancel?force=true"),
+        JobCommand::Cancel { name, force: false } => steer(client, &name, "/cancel"),
     }
 }
 

@@ -56,6 +56,9 @@ pub(crate) struct ImportArgs {
     /// With --delete, do not ask for confirmation
     #[arg(long, requires = "delete")]
     pub(crate) yes: bool,
+    /// With --delete, delete the imported objects even if the source bucket or prefix is empty
+    #[arg(long, requires = "delete")]
+    pub(crate) allow_empty: bool,
     #[command(flatten)]
     pub(crate) waiting: WaitArgs,
 }

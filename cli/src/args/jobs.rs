@@ -40,6 +40,9 @@ pub(crate) enum JobCommand {
     Cancel {
         /// Job name
         name: String,
+        /// Cancel a live import, although the objects that it has not copied disappear from the bucket
+        #[arg(long)]
+        force: bool,
     },
 }
 

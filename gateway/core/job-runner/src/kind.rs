@@ -126,6 +126,19 @@ pub trait Kind: Debug + Send + Sync {
         None
     }
 
+    /// Checks that clients lose nothing if a job is cancelled. A forced cancellation skips this check.
+    ///
+    /// # Errors
+    /// The loss, with the command that accepts it.
+    async fn check_cancellation(
+        &self,
+        _service: &Service,
+        _job: &str,
+        _specification: &Value,
+    ) -> Result<(), S3Error> {
+        Ok(())
+    }
+
     /// Returns whether the job only protects stored data. No other job runs in a restored store before its release.
     fn is_maintenance(&self) -> bool {
         false

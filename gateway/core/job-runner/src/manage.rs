@@ -446,6 +446,25 @@ impl Jobs {
         Ok(report::read(&self.service, name, progress.report).await?)
     }
 
+    /// Checks that clients lose nothing if a job is cancelled.
+    ///
+    /// # Errors
+    /// Those of [`Kind::check_cancellation`] and of [`Jobs::steer`].
+    #[boxed]
+    pub async fn check_cancellation(&self, origin: &Origin, name: &str) -> Result<(), JobError> {
+        if system::is_system(name) {
+            return Ok(());
+        }
+        let (job, order) = self.visible_job(origin, STEER, name).await?;
+        if let Some(known) = self.kind(&job.kind) {
+            known
+                .kind
+                .check_cancellation(&self.service, name, &order.specification)
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Pauses, resumes or cancels a job. Returns its description.
     ///
     /// # Errors

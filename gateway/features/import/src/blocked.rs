@@ -51,7 +51,7 @@ impl Import {
                         "the import is blocked, and requests for uncopied objects can fail: {}",
                         cause.trim_end_matches('.')
                     ),
-                    remedy: format!("Keep the source. Correct the cause, and run `cairn admin job resume {}`. Cancelling the job abandons the uncopied objects", job.name),
+                    remedy: format!("Keep the source. Correct the cause, and run `cairn admin job resume {}`. Cancelling the job with --force abandons the uncopied objects", job.name),
                 });
             }
         }

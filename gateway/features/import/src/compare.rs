@@ -134,6 +134,8 @@ struct CompareStep {
     access: BucketAccess,
     now: Timestamp,
     has_other_sources: bool,
+    /// The error with which the job ends if it finds an object to delete.
+    refusal: Option<S3Error>,
     handovers: Handovers,
 }
 
@@ -152,6 +154,7 @@ struct Comparison<'a> {
     prefix: &'a str,
     now: Timestamp,
     has_other_sources: bool,
+    refusal: Option<&'a S3Error>,
     source_id: SourceId,
     handovers: &'a Handovers,
 }
@@ -282,7 +285,9 @@ impl Comparison<'_> {
             .await
         {
             Ok(()) => {}
-            Err(error) if may_pass(&error) => compared.trouble = Some(error),
+            Err(error) if may_pass(&error) || self.refusal == Some(&error) => {
+                compared.trouble = Some(error)
+            }
             Err(error) => compared
                 .tally
                 .failures
@@ -363,6 +368,7 @@ impl CompareStep {
             prefix: &self.specification.prefix,
             now: self.now,
             has_other_sources: self.has_other_sources,
+            refusal: self.refusal.as_ref(),
             source_id: self.specification.source_id(),
             handovers: &self.handovers,
         }
@@ -475,26 +481,6 @@ impl Kind for Compare {
         self.purpose == Purpose::Delete
     }
 
-    async fn warning(&self, service: &Service, prepared: &Submission<'_>) -> Option<String> {
-        let specification = Specification::stored(prepared.specification).ok()?;
-        let bucket = service
-            .bucket(&BucketName::parse(&specification.to).ok()?)
-            .await
-            .ok()??;
-        let record = ImportRecord::read(service, &bucket).await.ok()?;
-        let problem = if record.sources.is_empty() {
-            "has no record of its sources"
-        } else if record.has_other_sources(&specification.source_id()) {
-            "was also imported from another URL or bucket"
-        } else {
-            return None;
-        };
-        Some(format!(
-            "The bucket {} {problem}. Versions do not record their source, so objects from any other source count as deleted in this source.",
-            bucket.name
-        ))
-    }
-
     fn operator_action(&self) -> Option<OperatorAction> {
         Some(OperatorAction::ControlImports)
     }
@@ -521,6 +507,8 @@ impl Kind for Compare {
                 return Err(S3Error::because(Code::InvalidArgument, message));
             }
             service.require_imported(&bucket, "a deletion").await?;
+            let record = ImportRecord::read(service, &bucket).await?;
+            withdrawn::require_single_source(&record, &specification)?;
         }
         Ok(prepared)
     }
@@ -539,7 +527,12 @@ impl Kind for Compare {
             .await?;
         let access = work.service.open_bucket(&request).await?;
         let record = ImportRecord::read(work.service, access.bucket()).await?;
+        let refusal = match self.purpose {
+            Purpose::Compare => None,
+            Purpose::Delete => withdrawn::refusal(&record, &specification, &store).await?,
+        };
         let step = Arc::new(CompareStep {
+            refusal,
             has_other_sources: record.has_other_sources(&specification.source_id()),
             handovers: record.handovers,
             purpose: self.purpose,

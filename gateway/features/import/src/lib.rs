@@ -152,6 +152,9 @@ struct Specification {
     /// Whether versions that were deleted here since an earlier import are copied again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     restore_deleted: bool,
+    /// Whether `import-delete` may delete objects although the source lists nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    allow_empty: bool,
     /// Whether the bucket takes the place of a bucket on MinIO's volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     takeover: bool,
@@ -183,6 +186,23 @@ enum TakeoverPreparation {
 impl Specification {
     fn source_id(&self) -> SourceId {
         SourceId::new(&self.from, &self.bucket)
+    }
+
+    /// Returns the command that submits this import.
+    fn command(&self) -> String {
+        let mut command = format!(
+            "cairn admin import --from {} --bucket {} --to {}",
+            self.from, self.bucket, self.to
+        );
+        let options = [("--prefix", &self.prefix), ("--region", &self.region)];
+        let thumbprints = self.thumbprints.iter().map(|one| ("--thumbprint", one));
+        for (option, value) in options.into_iter().chain(thumbprints) {
+            if !value.is_empty() && (option != "--region" || *value != usual_region()) {
+                let quoted = value.replace('\'', r#"'"'"'"#);
+                command = format!("{command} {option} '{quoted}'");
+            }
+        }
+        command
     }
 
     fn recreates_bucket(&self) -> bool {
@@ -480,6 +500,9 @@ impl Import {
             None => {
                 if !specification.takeover {
                     bucket.record_old_takeover().await?;
+                    if bucket.is_unlinked().await? {
+                        live::refuse_if_outdated(work, specification).await?;
+                    }
                 }
                 let mut cursor = if specification.live || specification.takeover {
                     bucket.prepare_for_clients().await?
@@ -495,7 +518,7 @@ impl Import {
             return step.transfer().dry_run(work, prefix, cursor).await;
         }
         if bucket.is_unlinked().await? {
-            refuse_if_replaced(work, specification).await?;
+            live::refuse_if_outdated(work, specification).await?;
             bucket.link_old_store(cursor.has_versions).await?;
         }
         // A takeover, and a job of an earlier release, have not done this in their first step.
@@ -561,22 +584,6 @@ impl Import {
             Err(error) => Err(error),
         }
     }
-}
-
-/// Fails a live import whose work a later live import has finished. Another pass would bring back the keys that clients have
-/// permanently deleted since.
-async fn refuse_if_replaced(work: &Work<'_>, own: &Specification) -> Result<(), S3Error> {
-    for (job, later) in
-        cairn_job_runner::done_of_kind_since(work.service, "import", work.submitted).await?
-    {
-        let later = Specification::stored(&later)?;
-        if later.live && later.from == own.from && later.bucket == own.bucket && later.to == own.to
-        {
-            let message = format!("The job {job} has replaced this job and finished the import.");
-            return Err(S3Error::because(Code::InvalidBucketState, message));
-        }
-    }
-    Ok(())
 }
 
 /// Returns the next keys after the cursor. There is at least one unless these are the last.
@@ -752,6 +759,15 @@ impl Kind for Import {
     /// The clean-up cannot rule this out: its search has a limit, a crash can interrupt it, and the bucket can be older than the job.
     fn cancellation_problem(&self) -> Option<&'static str> {
         Some("objects can be missing or outdated, unless another import has finished since")
+    }
+
+    async fn check_cancellation(
+        &self,
+        service: &Service,
+        job: &str,
+        specification: &Value,
+    ) -> Result<(), S3Error> {
+        live::check_cancellation(service, job, &Specification::stored(specification)?).await
     }
 
     async fn prepare(

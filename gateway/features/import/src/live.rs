@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_identity::{OperatorAction, Origin};
+use cairn_job_runner::Work;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::settings::ImportSource;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
@@ -19,7 +20,7 @@ use serde_json::Value;
 
 use super::encryption::MissingKeys;
 use super::object::{Transfer, is_denied_here};
-use super::{Import, Specification, versions_of};
+use super::{Import, Specification, deletions, versions_of};
 
 /// How long a gateway knows a live import before it reads the job again.
 const KNOWN_FOR: Duration = Duration::from_secs(5);
@@ -119,6 +120,48 @@ impl Import {
             }),
         }))
     }
+}
+
+/// Fails a live import that is about to serve clients, if it would bring back keys that they have permanently deleted. The job
+/// can have been idle for long, while another import did its work.
+pub(super) async fn refuse_if_outdated(
+    work: &Work<'_>,
+    own: &Specification,
+) -> Result<(), S3Error> {
+    for (job, later) in
+        cairn_job_runner::done_of_kind_since(work.service, "import", work.submitted).await?
+    {
+        let later = Specification::stored(&later)?;
+        if later.live && later.from == own.from && later.bucket == own.bucket && later.to == own.to
+        {
+            let message = format!("The job {job} has replaced this job and finished the import.");
+            return Err(S3Error::because(Code::InvalidBucketState, message));
+        }
+    }
+    // Finished jobs expire, but the record of the bucket stays.
+    if own.restore_deleted {
+        return Ok(());
+    }
+    deletions::check_live(work.service, &BucketName::parse(&own.to)?).await
+}
+
+/// Refuses to cancel the job through which clients read the uncopied objects of a bucket.
+pub(super) async fn check_cancellation(
+    service: &Service,
+    job: &str,
+    specification: &Specification,
+) -> Result<(), S3Error> {
+    let to = &specification.to;
+    if let Some(bucket) = service.bucket(&BucketName::parse(to)?).await?
+        && service.unfinished_import(&bucket).await?.as_deref() == Some(job)
+    {
+        let message = format!(
+            "Clients read the uncopied objects of {to} through this live import, so cancelling it would make those objects disappear. \
+             To stop copying, run `cairn admin job pause {job}`. To abandon the objects, run `cairn admin job cancel {job} --force`."
+        );
+        return Err(S3Error::because(Code::InvalidBucketState, message));
+    }
+    Ok(())
 }
 
 /// Refuses a request that needs the other store, if this one may be a rehearsal of a restore.

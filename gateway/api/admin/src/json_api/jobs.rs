@@ -285,7 +285,8 @@ pub(crate) async fn failures(
     security(("signature" = []), ("token" = [])),
     params(
         ("name" = String, Path, example = "old-photos"),
-        ("change" = String, Path, example = "pause", description = "`pause`, `resume` or `cancel`.")
+        ("change" = String, Path, example = "pause", description = "`pause`, `resume` or `cancel`."),
+        ("force" = Option<bool>, Query, description = "Cancels a live import although its uncopied objects disappear.")
     ),
     responses((status = 200, body = Job))
 )]
@@ -300,7 +301,11 @@ pub(crate) async fn steer(
         "cancel" => Steer::Cancel,
         _ => return Err(ApiError::not_found()),
     };
+    let query = cairn_s3::Query::try_from(request.uri().query());
     let (_, origin) = admit(&gateway, request).await?;
+    if steer == Steer::Cancel && query?.get("force") != Some("true") {
+        gateway.jobs.check_cancellation(&origin, &name).await?;
+    }
     let job = gateway.jobs.steer(&origin, &name, steer).await?;
     reply(StatusCode::OK, &render(&job))
 }

@@ -4,7 +4,7 @@
 //! source's version IDs, and so has no such proof for one version of a key that still exists. Such a version is only reported.
 
 use cairn_job_runner::{Effect, ObjectChange, Tally};
-use cairn_remote::s3::Ask;
+use cairn_remote::s3::{Ask, Listing, Store};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::conditions::DeleteConditions;
 use cairn_s3::{Code, ObjectKey, S3Error};
@@ -12,8 +12,11 @@ use cairn_service::objects::DeleteObject;
 
 use super::matching::unlisted;
 use super::{Comparison, Key, Purpose};
+use crate::Specification;
 use crate::conditions::{Newest, unchanged};
 use crate::history::Held;
+use crate::record::ImportRecord;
+use crate::settings::SourceBucket;
 
 const DELETED: &str =
     "The source no longer has this object. Repeat the import with --delete to remove it.";
@@ -22,6 +25,71 @@ const LOCKED: &str =
     "The source no longer has this object, but a retention or a legal hold protects it in Cairn.";
 const VERSION_DELETED: &str =
     "The source no longer has this version, but has other versions of the key.";
+
+/// Refuses a deletion in a bucket with other sources. Versions do not record their source, so the objects of the other sources would
+/// count as deleted.
+pub(super) fn require_single_source(
+    record: &ImportRecord,
+    specification: &Specification,
+) -> Result<(), S3Error> {
+    if !record.has_other_sources(&specification.source_id()) {
+        return Ok(());
+    }
+    let message = format!(
+        "The bucket {} was also imported from another URL or bucket, and --delete would delete the objects of that source. \
+         List the objects that this source lacks with `{} --compare`, and delete those that you do not need with `cairn rm`.",
+        specification.to,
+        specification.command()
+    );
+    Err(S3Error::because(Code::InvalidBucketState, message))
+}
+
+/// Returns why a step must delete nothing. A bucket with nothing to delete passes, so that `--all` works with empty buckets.
+pub(super) async fn refusal(
+    record: &ImportRecord,
+    specification: &Specification,
+    store: &Store,
+) -> Result<Option<S3Error>, S3Error> {
+    // Another source can have been added since the submission.
+    require_single_source(record, specification)?;
+    let Specification {
+        bucket, to, prefix, ..
+    } = specification;
+    let command = specification.command();
+    let message = if record.sources.is_empty() {
+        format!(
+            "The bucket {to} has no record of its sources, so --delete could delete the objects of another source. If this is its \
+             only source, record it with `{command}`, and repeat the deletion."
+        )
+    } else if !specification.allow_empty && lists_nothing(store, bucket, prefix).await? {
+        format!(
+            "The source lists nothing in {bucket}/{prefix}, so --delete would delete every imported object. Check that the source \
+             has its disks. If it is meant to be empty, run `{command} --delete --allow-empty`."
+        )
+    } else {
+        return Ok(None);
+    };
+    Ok(Some(S3Error::because(Code::InvalidBucketState, message)))
+}
+
+async fn lists_nothing(store: &Store, bucket: &str, prefix: &str) -> Result<bool, S3Error> {
+    let source = SourceBucket {
+        store,
+        name: bucket,
+    };
+    if source.has_versions().await? {
+        let listed = store.list_versions(bucket, prefix, "").await?;
+        return Ok(listed.is_end && listed.keys.is_empty());
+    }
+    let first = Listing {
+        prefix,
+        delimiter: None,
+        after: "",
+        limit: 1,
+    };
+    let page = store.list(bucket, first, false).await?;
+    Ok(!page.is_truncated && page.versions.is_empty())
+}
 
 impl Comparison<'_> {
     /// Reports or deletes the withdrawn versions of a key. `there` is what the source lists.
@@ -126,6 +194,9 @@ impl Comparison<'_> {
         own: &Held,
         version_id: Option<&str>,
     ) -> Result<Effect, S3Error> {
+        if let Some(refusal) = self.refusal {
+            return Err(refusal.clone());
+        }
         if self.is_dry_run {
             return Ok(Effect::Deleted);
         }

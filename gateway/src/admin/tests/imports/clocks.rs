@@ -212,7 +212,7 @@ async fn a_deletion_after_a_cancelled_import_is_not_undone() {
         submit(&site, &old, is_live).await;
         let working = work(&site);
         until(&site, async || contents(&site, &["a"]).await == ["a"]).await;
-        call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+        call(&site, Method::POST, "/v1/jobs/job/cancel?force=true", "").await;
         until(&site, async || omissions(&site).await.len() == 1).await;
         // The end of a live import follows its entry.
         let delete = async || {

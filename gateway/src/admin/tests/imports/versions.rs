@@ -278,7 +278,7 @@ async fn the_period_of_a_cancelled_live_import_stays_unknown() {
     };
     let during = moment(&site).await;
     assert_eq!(status_at(&during).await, 400);
-    call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+    call(&site, Method::POST, "/v1/jobs/job/cancel?force=true", "").await;
     let between = moment(&site).await;
     old.recover();
     call(
@@ -439,7 +439,7 @@ async fn cancelling_ends_the_period_of_an_import_whose_submitter_has_lost_its_pe
         json!({ "UserName": "app", "PolicyName": "own" }),
     )
     .await;
-    call(&site, Method::POST, "/v1/jobs/job/cancel", "").await;
+    call(&site, Method::POST, "/v1/jobs/job/cancel?force=true", "").await;
     let later = moment(&site).await;
     let headers = [("x-cairn-as-of", later.as_str())];
     let past = site
@@ -531,7 +531,7 @@ async fn a_cancelled_import_hides_a_key_whose_newest_version_has_not_arrived() {
             }
             WithItsSuccessor => drop(post("/v1/jobs", &other).await),
         }
-        post("/v1/jobs/job/cancel", "").await;
+        post("/v1/jobs/job/cancel?force=true", "").await;
         if matches!(case, WithItsSuccessor) {
             post("/v1/jobs/other/cancel", "").await;
         }
