@@ -304,8 +304,8 @@ pub(crate) struct ServeArgs {
     /// File containing one NAME=CREDENTIALS line per notification target. Alternatively, set `CAIRN_NOTIFY_CREDENTIALS`
     #[arg(long, value_name = "FILE", env = "CAIRN_NOTIFY_CREDENTIALS_FILE", value_parser = setting::path())]
     pub(crate) notify_credentials_file: Option<PathBuf>,
-    /// File containing the bearer token that a scraper needs to see bucket and account names in /metrics.
-    /// Alternatively, set `CAIRN_METRICS_TOKEN`. Without a token, only local clients see these names
+    /// File containing the bearer token that a scraper needs to see bucket and account names, paths and addresses in /metrics.
+    /// Alternatively, set `CAIRN_METRICS_TOKEN`. Without a token, only local clients see them
     #[arg(long, value_name = "FILE", env = "CAIRN_METRICS_TOKEN_FILE", value_parser = setting::path())]
     pub(crate) metrics_token_file: Option<PathBuf>,
     #[command(flatten)]

@@ -459,28 +459,30 @@ fn missing(cluster: &wire::ClusterAnswer) -> Cow<'static, str> {
     }
 }
 
-/// Renders the metrics in the text format of Prometheus. Only some clients see the names of buckets and accounts.
+/// Renders the metrics in the text format of Prometheus. Only some clients see names, paths and addresses.
 pub(crate) async fn metrics(
     State(inner): State<Arc<AppState>>,
     request: Request<Body>,
 ) -> Response<Body> {
     let (request, _) = request.into_parts();
-    let hidden: &[&str] = match names::are_shown(&request, inner.settings.metrics_token.as_ref()) {
-        Some(true) => &[],
-        Some(false) => &names::LABELS,
-        None => {
-            return text(
-                StatusCode::FORBIDDEN,
-                "the token for the metrics is another one\n",
-            );
-        }
+    let Some(shows_names) = names::are_shown(&request, inner.settings.metrics_token.as_ref())
+    else {
+        return text(
+            StatusCode::FORBIDDEN,
+            "the token for the metrics is another one\n",
+        );
     };
     inner.metrics.show(&inner.service.sessions.occupied());
     if let Some(usage) = inner.own_usage() {
         processes::show_own(inner.metrics.registry(), &usage);
     }
     inner.service.export_traffic(inner.metrics.registry());
-    let shown = prometheus::render_without(inner.metrics.registry(), hidden);
+    let registry = inner.metrics.registry();
+    let shown = if shows_names {
+        prometheus::render(registry)
+    } else {
+        prometheus::render_redacted(registry, &mut names::WithoutNames::default())
+    };
     let mut response = text(StatusCode::OK, shown);
     let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
     response.headers_mut().insert(CONTENT_TYPE, kind);

@@ -11,7 +11,7 @@ Every server and gateway exports these metrics in the Prometheus text format at 
 [Monitoring](../deployment/monitor.md) explains how to scrape them and set up the alerts and the dashboard.
 
 Metrics with a `bucket` or `account` label are shown only to local clients and to scrapers that send the token from
-`CAIRN_METRICS_TOKEN`. The [glossary](glossary.md) explains the words in metric names.
+`CAIRN_METRICS_TOKEN`. Other clients also get IDs or numbers instead of paths and addresses. The [glossary](glossary.md) explains the words in metric names.
 ";
 
 pub(super) fn page() -> String {

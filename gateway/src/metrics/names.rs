@@ -1,8 +1,9 @@
-//! Decides whether a client sees the names of buckets and accounts in the metrics.
+//! Decides whether a client sees names in the metrics: those of buckets and accounts, paths and addresses.
 //!
 //! `/metrics` needs no credentials, and proxies often make it public. The names are therefore only in
 //! answers to requests with the token of the operator, and to those that a program on the same machine sends itself.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use axum::http::Version;
@@ -11,9 +12,10 @@ use axum::http::request::Parts;
 use cairn_digest::Sha256;
 use cairn_remote::Secret;
 use cairn_requests::Client;
+use cairn_telemetry::prometheus::Redaction;
 
-/// The labels that have these names.
-pub(crate) const LABELS: [&str; 2] = ["account", "bucket"];
+/// The labels with the names of accounts and buckets.
+const OF_TENANTS: [&str; 2] = ["account", "bucket"];
 /// The fewest characters of a token.
 const TOKEN_LEN_MIN: usize = 16;
 /// Headers that only proxies send.
@@ -47,6 +49,42 @@ impl MetricsToken {
         // Digests have the same length, so that the time of the comparison tells nothing.
         let digest = |text: &[u8]| Sha256::of(text);
         digest(self.0.as_str().as_bytes()) == digest(sent)
+    }
+}
+
+/// The metrics as an anonymous client sees them. Series with paths or addresses stay, because alerts depend on them.
+#[derive(Debug, Default)]
+pub(crate) struct WithoutNames {
+    /// The numbers that stand for values without an ID. A value has the same number in all metrics of one response.
+    numbers: BTreeMap<String, usize>,
+}
+
+impl Redaction for WithoutNames {
+    fn omits(&self, labels: &[&str]) -> bool {
+        labels.iter().any(|label| OF_TENANTS.contains(label))
+    }
+
+    fn mask(&mut self, metric: &str, labels: &[&str], values: &mut [String]) {
+        let value_of = |wanted: &str| {
+            let position = labels.iter().position(|label| *label == wanted)?;
+            values.get(position).cloned()
+        };
+        let (node, disk) = (value_of("node"), value_of("disk"));
+        for (label, value) in labels.iter().zip(values) {
+            let id = match *label {
+                "address" => node.clone(),
+                "directory" => disk.clone(),
+                "part" => None,
+                // The target of a backup is a path or a URL, whereas that of a notification has a name.
+                "target" if metric.starts_with("cairn_backup_") => None,
+                _ => continue,
+            };
+            *value = id.unwrap_or_else(|| {
+                let next = self.numbers.len() + 1;
+                let number = self.numbers.entry(value.clone()).or_insert(next);
+                format!("hidden-{number}")
+            });
+        }
     }
 }
 
@@ -119,6 +157,44 @@ mod tests {
         let mut old = request("127.0.0.1", "127.0.0.1:9000", none);
         old.version = Version::HTTP_10;
         assert_eq!(are_shown(&old, None), Some(false));
+    }
+
+    #[test]
+    fn paths_and_addresses_are_replaced_and_the_series_stay_distinct() {
+        let mut redaction = WithoutNames::default();
+        let mut mask = |metric: &str, labels: &str, values: &str| {
+            let labels: Vec<_> = labels.split(' ').collect();
+            let mut values: Vec<_> = values.split(' ').map(str::to_owned).collect();
+            redaction.mask(metric, &labels, &mut values);
+            values.join(" ")
+        };
+        let (disk, fault) = ("node disk directory address", "node address kind part");
+        for (metric, labels, values, expected) in [
+            (
+                "cairn_disk_info",
+                disk,
+                "n1 d1 /srv/1 m1:9100",
+                "n1 d1 d1 n1",
+            ),
+            ("cairn_backup_failed", "target", "/backup", "hidden-1"),
+            (
+                "cairn_fault",
+                fault,
+                "n1 m1:9100 link m2:9100",
+                "n1 n1 link hidden-2",
+            ),
+            (
+                "cairn_fault",
+                fault,
+                "n1 m1:9100 link m3:9100",
+                "n1 n1 link hidden-3",
+            ),
+            ("cairn_backup_age_seconds", "target", "/backup", "hidden-1"),
+            ("cairn_notification_lag_seconds", "target", "hook", "hook"),
+        ] {
+            assert_eq!(mask(metric, labels, values), expected);
+        }
+        assert!(redaction.omits(&["bucket"]) && !redaction.omits(&["node"]));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Exports a registry in the Prometheus text format, version 0.0.4.
 
 use crate::counter::{Family, Histogram, Kind, Registry, Series, Unit};
+use std::borrow::Cow;
 use std::fmt::{self, Write};
 
 /// The `Content-Type` of the output of [`render`].
@@ -11,29 +12,40 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// Exports all metrics, sorted by name and label values.
 #[must_use]
 pub fn render(registry: &Registry) -> String {
-    render_without(registry, &[])
-}
-
-/// Exports all metrics that have none of these labels.
-#[must_use]
-pub fn render_without(registry: &Registry, labels: &[&str]) -> String {
     let mut text = String::new();
-    let is_shown = |family: &Family| {
-        let names = family.labels.iter();
-        !names.into_iter().any(|name| labels.contains(&&**name))
-    };
-    for (name, family) in registry
-        .families()
-        .iter()
-        .filter(|(_, family)| is_shown(family))
-    {
+    for (name, family) in registry.families().iter() {
         // Writing to a string cannot fail.
-        let _ = write_family(&mut text, name, family);
+        let _ = write_family(&mut text, name, family, None);
     }
     text
 }
 
-fn write_family(text: &mut String, name: &str, family: &Family) -> fmt::Result {
+/// Decides what a client may not see of the metrics.
+pub trait Redaction {
+    /// Returns whether a metric with these labels is left out.
+    fn omits(&self, labels: &[&str]) -> bool;
+    /// Replaces the confidential values among the labels of one series. Different series must stay different.
+    fn mask(&mut self, metric: &str, labels: &[&str], values: &mut [String]);
+}
+
+/// Exports what `redaction` leaves of the metrics.
+#[must_use]
+pub fn render_redacted(registry: &Registry, redaction: &mut dyn Redaction) -> String {
+    let mut text = String::new();
+    for (name, family) in registry.families().iter() {
+        if !redaction.omits(&family.labels) {
+            let _ = write_family(&mut text, name, family, Some(&mut *redaction));
+        }
+    }
+    text
+}
+
+fn write_family(
+    text: &mut String,
+    name: &str,
+    family: &Family,
+    mut redaction: Option<&mut dyn Redaction>,
+) -> fmt::Result {
     let kind = match family.kind {
         Kind::Counter => "counter",
         Kind::Gauge => "gauge",
@@ -49,9 +61,13 @@ fn write_family(text: &mut String, name: &str, family: &Family) -> fmt::Result {
     )?;
     writeln!(text, "# TYPE {name} {kind}")?;
     for (values, series) in &family.series {
+        let mut values = Cow::Borrowed(values.as_slice());
+        if let Some(redaction) = &mut redaction {
+            redaction.mask(name, &family.labels, values.to_mut());
+        }
         let labels = Labels {
             names: &family.labels,
-            values,
+            values: &values,
             bound: None,
         };
         match series {
