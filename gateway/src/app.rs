@@ -123,6 +123,9 @@ pub(crate) fn respond<'a>(
     let handled = trace::respond(context, name, handled.map(traces::answered));
     handled.map(move |mut response| {
         stamp(inner, cause.request(), &mut response);
+        if !is_visit {
+            isolate_from_console(inner, &mut response);
+        }
         if let Some(allowance) = cause.allowance() {
             backoff::add_allowance(response.headers_mut(), allowance);
         }
@@ -131,6 +134,17 @@ pub(crate) fn respond<'a>(
         }
         response
     })
+}
+
+/// Keeps a stored web page from acting as a signed-in user, if a proxy serves the console and S3 under one origin. A
+/// sandbox gives the page an origin of its own.
+fn isolate_from_console(inner: &AppState, response: &mut Response<Body>) {
+    let console = inner.console.as_ref();
+    if console.is_some_and(|console| console.settings().shares_origin_with_s3()) {
+        let sandbox = const { HeaderValue::from_static("sandbox") };
+        let headers = response.headers_mut();
+        headers.append(http::header::CONTENT_SECURITY_POLICY, sandbox);
+    }
 }
 
 fn header_of(position: RowVersion) -> Option<HeaderValue> {

@@ -91,11 +91,6 @@ impl ConsoleArgs {
                 "--console-url is set without --console-s3-url. Links that users of the console share have its host and the port of S3, which a proxy may not serve"
             );
         }
-        if self.shares_origin_with_s3() {
-            tracing::warn!(
-                "the console and S3 have the same host and port. A stored web page that a signed-in user opens can act as that user, so give S3 a host name of its own"
-            );
-        }
         let provider = self.provider.clone().zip(self.client.clone());
         ConsoleSettings {
             url: self.url.clone(),
@@ -115,12 +110,6 @@ impl ConsoleArgs {
     /// Whether the console is behind a proxy with an unknown address of S3.
     fn lacks_s3_url(&self) -> bool {
         self.url.is_some() && self.s3_url.is_none()
-    }
-
-    /// Whether browsers give the scripts in objects access to the console.
-    fn shares_origin_with_s3(&self) -> bool {
-        let urls = self.url.as_ref().zip(self.s3_url.as_ref());
-        urls.is_some_and(|(console, s3)| console.has_origin_of(s3))
     }
 }
 
@@ -221,7 +210,9 @@ mod tests {
                 "--console-s3-url",
                 s3,
             ];
-            ConsoleArgs::parse_from(line).shares_origin_with_s3()
+            ConsoleArgs::parse_from(line)
+                .settings()
+                .shares_origin_with_s3()
         };
         assert!(shares("https://a.example") && !shares("https://s3.a.example"));
     }

@@ -73,6 +73,11 @@ impl Console {
         }
     }
 
+    /// Returns the settings of the console.
+    pub fn settings(&self) -> &ConsoleSettings {
+        &self.settings
+    }
+
     /// Returns the identity provider of the console, if there is one and the store knows it.
     #[boxed]
     pub async fn provider(&self, identities: &Identities) -> Option<ProviderDocument> {

@@ -22,6 +22,13 @@ pub struct ConsoleSettings {
 }
 
 impl ConsoleSettings {
+    /// Returns whether browsers would give the scripts in objects access to the console.
+    #[must_use]
+    pub fn shares_origin_with_s3(&self) -> bool {
+        let urls = self.url.as_ref().zip(self.s3_url.as_ref());
+        urls.is_some_and(|(console, s3)| console.has_origin_of(s3))
+    }
+
     /// Removes the path of the console from the target of a request, unless a proxy has removed it already.
     pub(super) fn own_target<'t>(&self, target: &'t str) -> &'t str {
         let base = self.url.as_ref().map_or("", BaseUrl::path);
@@ -139,7 +146,7 @@ impl BaseUrl {
     }
 
     /// Returns whether browsers treat the pages of both addresses as one origin.
-    pub fn has_origin_of(&self, other: &Self) -> bool {
+    fn has_origin_of(&self, other: &Self) -> bool {
         self.is_secure == other.is_secure && self.authority == other.authority
     }
 

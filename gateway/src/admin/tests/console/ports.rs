@@ -1,7 +1,7 @@
 //! Each port names the other.
 
 use axum::body::Body;
-use cairn_admin::ConsoleSettings;
+use cairn_admin::{BaseUrl, ConsoleSettings};
 use http::Request;
 use http_body_util::BodyExt as _;
 use tokio::net::TcpListener;
@@ -55,5 +55,25 @@ async fn the_s3_port_names_the_console_only_to_browsers() {
             String::from_utf8_lossy(&body).contains(expected),
             "{body:?}"
         );
+    }
+}
+
+#[tokio::test]
+async fn stored_pages_are_sandboxed_if_s3_has_the_origin_of_the_console() {
+    for (s3_url, expected) in [("https://a.example", true), ("https://s3.a.example", false)] {
+        let settings = ConsoleSettings {
+            url: BaseUrl::parse("https://a.example/ui/").ok(),
+            s3_url: BaseUrl::parse(s3_url).ok(),
+            ..ConsoleSettings::default()
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let site = Site::new(1, 0).with_bucket().await;
+        let site = site.with_parts(|parts| parts.console = Some((listener, settings)));
+        let call = |method| site.call_as("alice", method, "/bucket/page.html", &[], "");
+        assert_eq!(call(http::Method::PUT).await.status, 200);
+        let page = call(http::Method::GET).await;
+        assert_eq!(page.status, 200);
+        let policy = page.headers.get("content-security-policy");
+        assert_eq!(policy.is_some_and(|policy| policy == "sandbox"), expected);
     }
 }
