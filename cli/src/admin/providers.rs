@@ -39,16 +39,11 @@ pub(super) fn run(client: &Client, command: ProviderCommand) -> Result<(), Fatal
         } => {
             let mapping = NewClaimMapping {
                 issuer,
-                claim: claim.clone(),
-                prefix: prefix.unwrap_or_default(),
+                claim,
+                prefix,
                 client_ids: clients,
             };
             console::report(&client.submit("PUT", MAPPINGS, &mapping)?, print_mappings);
-            if mapping.prefix.is_empty() {
-                console::notice(format_args!(
-                    "The claim {claim} can name every policy of the account root, including consoleAdmin. --prefix limits that."
-                ));
-            }
         }
         ProviderCommand::Unmap { issuer } => {
             let issuer = utf8_percent_encode(&issuer, NON_ALPHANUMERIC);

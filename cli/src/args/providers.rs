@@ -14,8 +14,8 @@ pub(crate) enum ProviderCommand {
         /// Claim that contains the policy names, for example `groups`
         #[arg(long, value_name = "NAME")]
         claim: String,
-        /// Grant only policies whose names begin with this text. Without a prefix, anybody who can create a group named
-        /// `consoleAdmin` at the provider can become an administrator
+        /// Grant only policies whose names begin with this text. Required. With the empty prefix `''`, anybody who can create
+        /// a group named `consoleAdmin` at the provider can become an administrator
         #[arg(long, value_name = "TEXT")]
         prefix: Option<String>,
         /// Client ID whose tokens are accepted. Repeat for several clients. Required unless the provider is registered

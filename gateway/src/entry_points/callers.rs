@@ -286,7 +286,8 @@ async fn provider_person(store: &Store, own: &str) -> Signer {
             &[("PolicyName", "rule"), ("PolicyDocument", &own)],
         )
         .await;
-    let mapping = json!({ "issuer": provider.url, "claim": "policy", "client_ids": ["app"] });
+    let mapping =
+        json!({ "issuer": provider.url, "claim": "policy", "prefix": "", "client_ids": ["app"] });
     store
         .own(Method::PUT, "/v1/claim-mappings", &[], &mapping.to_string())
         .await;

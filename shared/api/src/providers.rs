@@ -15,9 +15,11 @@ pub struct NewClaimMapping {
     pub issuer: String,
     /// The claim with the names of policies.
     pub claim: String,
-    /// Only policies whose names begin with this text are granted.
-    #[serde(default)]
-    pub prefix: String,
+    /// Only policies whose names begin with this text are granted. A mapping without this field is refused. An empty text
+    /// lets the claim name every policy, including `consoleAdmin`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub prefix: Option<String>,
     /// Added to the client IDs of the provider.
     #[serde(default)]
     pub client_ids: Vec<String>,

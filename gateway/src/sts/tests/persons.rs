@@ -476,7 +476,7 @@ async fn an_administrator_of_users_cannot_take_over_a_key_or_a_provider() {
         ("PolicyArn", "arn:aws:iam::aws:policy/AdministratorAccess"),
     ];
     iam(&office.site, "root", "AttachUserPolicy", &all).await;
-    let mapping = json!({ "issuer": office.provider.url, "claim": "name" });
+    let mapping = json!({ "issuer": office.provider.url, "claim": "name", "prefix": "" });
     let mapped = office
         .call(&admin, Method::PUT, "/v1/claim-mappings", &mapping)
         .await;

@@ -74,11 +74,16 @@ pub(crate) async fn set(
     let (document, origin) = admit_caller(&gateway, request).await?;
     let asked: NewClaimMapping =
         json::read(&document, "a claim mapping").map_err(ApiError::invalid)?;
+    let prefix = asked.prefix.ok_or_else(|| {
+        ApiError::invalid(
+            "a mapping needs a prefix. Otherwise anybody who can create a group named consoleAdmin at the provider becomes an administrator. Add --prefix s3- (\"prefix\": \"s3-\") to grant only policies whose names begin with s3-, or --prefix '' to grant every policy",
+        )
+    })?;
     let mapping = person::ClaimMapping {
         issuer: asked.issuer,
         clients: asked.client_ids,
         claim: asked.claim,
-        prefix: asked.prefix,
+        prefix,
         policies: Vec::new(),
     };
     let mapped = gateway.service.identities.map_claims(&origin, &mapping);

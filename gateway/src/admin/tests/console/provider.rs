@@ -216,7 +216,8 @@ async fn a_session_without_a_refresh_token_lasts_for_as_long_as_the_role_allows(
 #[tokio::test]
 async fn a_person_comes_back_to_the_callback_of_minio() {
     let (site, provider) = (Site::new(1, 0), Provider::start().await);
-    let mapping = json!({"issuer": provider.url, "claim": "groups", "client_ids": ["console"]});
+    let mapping =
+        json!({"issuer": provider.url, "claim": "groups", "prefix": "", "client_ids": ["console"]});
     let mapped = site.call_as(
         "root",
         Method::PUT,
