@@ -2,7 +2,7 @@
 #
 #   docker build -f Dockerfile -t cairn ..        # in this directory
 #   docker compose -f server.yaml up -d --wait
-#   docker compose -f server.yaml logs            # shows the root credentials after the first start only
+#   docker compose -f server.yaml exec cairn cairn profile --dir /data      # shows the root credentials
 #
 # S3 is on http://127.0.0.1:9000 and the web console on http://127.0.0.1:9001.
 

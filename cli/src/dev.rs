@@ -17,7 +17,7 @@ use rustix::process::{Pid, Signal};
 
 use crate::args::{ConnectArgs, DevClusterArgs, DevServerArgs};
 use crate::client::Client;
-use crate::{Fatal, console, minio};
+use crate::{Fatal, console, minio, notices};
 use children::Children;
 use plan::{Plan, Record};
 
@@ -119,7 +119,7 @@ pub(crate) fn cluster(args: &DevClusterArgs) -> Result<(), Fatal> {
         Ok(()) => {
             let record = describe(&plan, &children, &credentials)?;
             write(&file, &record)?;
-            show(&record, &credentials);
+            show(&record, &file, &credentials);
         }
         Err(_) if stop.is_set() => {}
         Err(fatal) => {
@@ -209,7 +209,7 @@ fn describe(plan: &Plan, children: &Children, credentials: &Credentials) -> Resu
     Ok(record)
 }
 
-fn show(record: &Record, credentials: &Credentials) {
+fn show(record: &Record, file: &Path, credentials: &Credentials) {
     for gateway in &record.gateways {
         console::line(format_args!("S3: {} (pid {})", gateway.url, gateway.pid));
     }
@@ -220,10 +220,17 @@ fn show(record: &Record, credentials: &Credentials) {
             node.id, node.dir, node.pid
         ));
     }
-    console::line(format_args!(
-        "\n  export AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={} AWS_DEFAULT_REGION=us-east-1 AWS_REGION=us-east-1\n",
-        credentials.access_key, credentials.secret_key
-    ));
+    if notices::may_show_secrets() {
+        console::line(format_args!(
+            "\n  export AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={} AWS_DEFAULT_REGION=us-east-1 AWS_REGION=us-east-1\n",
+            credentials.access_key, credentials.secret_key
+        ));
+    } else {
+        let file = files::pasteable(file);
+        console::line(format_args!(
+            "\nto show the root credentials: grep _key {file}\n"
+        ));
+    }
     if let Some(gateway) = record.gateways.first() {
         console::line(format_args!(
             "  aws --endpoint-url {0} s3 mb s3://first\n\nTry: kill -9 a node, read on; start it again by its argv in cluster.json. Ctrl-C stops all.",

@@ -3,6 +3,7 @@
 //! The notices of a start arise between its log lines. They are held back and printed as one block when the process is
 //! ready, when it has to wait for others, or when its start fails.
 
+use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Mutex;
@@ -54,7 +55,7 @@ pub(crate) fn show(notice: &Notice<'_>) {
         | Notice::GatewayReady { .. }
         | Notice::StorageNodeReady { .. } => become_ready(),
         // A founder may now wait for other members, and no later start shows its credentials.
-        Notice::RootGenerated(_) | Notice::ClusterFounded { .. } => release(),
+        Notice::RootGenerated { .. } | Notice::ClusterFounded { .. } => release(),
         Notice::StoreCreated(_)
         | Notice::Survival(_)
         | Notice::DiskAdded(_)
@@ -67,7 +68,7 @@ pub(crate) fn show(notice: &Notice<'_>) {
     }
 }
 
-/// Like [`show`], without the addresses of a server. Generated credentials are printed, because no later start does it.
+/// Like [`show`], without the addresses of a server. The start that generates the credentials still says where they are.
 pub(crate) fn show_quietly(notice: &Notice<'_>) {
     match notice {
         Notice::ServerReady { origin, .. } if *origin != Origin::Generated => become_ready(),
@@ -130,12 +131,8 @@ fn hold_notice(notice: &Notice<'_>) {
                 Some(root) => root_credentials(address, certificate, dir, (root, origin)),
                 None => hold("root credentials: those of the cluster"),
             }
-            let dir = files::pasteable(dir);
-            let url = certificate.and_then(|certificate| named_url(address, certificate));
-            let option = url.map_or_else(String::new, |url| format!(" --endpoint {url}"));
-            hold(format_args!(
-                "to check the store: cairn status --dir {dir}{option}"
-            ));
+            let options = store_options(address, certificate, dir);
+            hold(format_args!("to check the store: cairn status {options}"));
         }
         Notice::GatewayReady {
             address,
@@ -165,9 +162,13 @@ fn hold_notice(notice: &Notice<'_>) {
         Notice::ClusterFounded { coding, domain } => {
             advice(coding, domain).iter().for_each(hold);
         }
-        Notice::RootGenerated(root) => hold(format_args!(
+        Notice::RootGenerated { root, .. } if may_show_secrets() => hold(format_args!(
             "root credentials, generated and shown this once:\n  access key {}\n  secret key {}",
             root.access_key, root.secret_key
+        )),
+        Notice::RootGenerated { dir, .. } => hold(format_args!(
+            "root credentials were generated. To show the access key and the secret key: cat {}",
+            files::pasteable(&dir.join(credentials::FILE))
         )),
         Notice::Survival(survival) => survives(survival).iter().for_each(hold),
         Notice::DiskAdded(disk) => hold(format_args!(
@@ -178,6 +179,11 @@ fn hold_notice(notice: &Notice<'_>) {
             keys.join(", ")
         )),
     }
+}
+
+/// Whether a start may print secrets. Any output but a terminal is probably a log, which others read and keep.
+pub(crate) fn may_show_secrets() -> bool {
+    std::io::stdout().is_terminal()
 }
 
 fn scheme(is_tls: bool) -> &'static str {
@@ -251,7 +257,14 @@ fn named_url(address: SocketAddr, certificate: &Certificate) -> Option<String> {
     Some(format!("https://{host}:{}", local.port()))
 }
 
-/// Says where the credentials of root come from. Generated ones are shown only here.
+/// Returns the options with which a command on this machine reaches the server.
+fn store_options(address: SocketAddr, certificate: Option<&Certificate>, dir: &Path) -> String {
+    let url = certificate.and_then(|certificate| named_url(address, certificate));
+    let endpoint = url.map_or_else(String::new, |url| format!(" --endpoint {url}"));
+    format!("--dir {}{endpoint}", files::pasteable(dir))
+}
+
+/// Says where the credentials of root come from. Generated ones are shown once, and only to a terminal.
 fn root_credentials(
     address: SocketAddr,
     certificate: Option<&Certificate>,
@@ -264,13 +277,18 @@ fn root_credentials(
         Origin::Environment => hold("root credentials: from the environment"),
         Origin::MinioVariables => hold("root credentials: from the variables of MinIO"),
         Origin::Kept => hold(format_args!("root credentials: as before, saved in {file}")),
-        Origin::Edited => hold(
-            "root credentials: CHANGED to those in root-credentials (the old keys are in root-credentials.replaced)",
-        ),
+        Origin::Edited => hold("root credentials: CHANGED to those in root-credentials"),
         Origin::Generated => {
             others(address, certificate).iter().for_each(hold);
-            hold(format_args!("\nroot credentials, saved in {file}:"));
-            exports(address, certificate, &root.access_key, &root.secret_key);
+            if may_show_secrets() {
+                hold(format_args!("\nroot credentials, saved in {file}:"));
+                exports(address, certificate, &root.access_key, &root.secret_key);
+            } else {
+                hold(format_args!(
+                    "root credentials: generated, saved in {file}. To show them: cairn profile {}",
+                    store_options(address, certificate, dir)
+                ));
+            }
         }
     }
 }

@@ -62,18 +62,14 @@ pub(crate) async fn root_keys(args: RootKeysArgs) -> Result<(), Fatal> {
             secret_key: (!is_given).then_some(root.secret_key.as_str()),
         });
     } else if is_given {
-        console::line("root has the keys of the environment now.");
+        console::line(
+            "root has the keys of the environment now. The previous keys no longer work.",
+        );
     } else {
         console::line(format_args!(
             "root's new keys, which are shown only once. The previous keys no longer work:\n  access key {}\n  secret key {}",
             root.access_key, root.secret_key
         ));
-    }
-    if is_given {
-        // An operator's shell often still exports the keys that have leaked.
-        console::notice(
-            "No keys were generated. To generate new keys, unset CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY and their _FILE variants, and repeat the command.",
-        );
     }
     console::notice(format_args!("{REMAINING_ACCESS}."));
     Ok(())

@@ -5,7 +5,7 @@ import re
 import shutil
 import signal
 import subprocess
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -49,12 +49,15 @@ def clone(tmp_path):
 def second_terminal(clone, start):
     """Start a server, and return a function that runs commands after the `export` lines that the server has printed."""
     shell = ["bash", "-e", "-o", "pipefail", "-c"]
-    options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True, "start_new_session": True}
-    with subprocess.Popen([*shell, CARGO + start], **options, **clone) as server:
+    # A server prints the root credentials only to a terminal.
+    screen, device = os.openpty()
+    options = {"stdout": device, "stderr": device, "start_new_session": True}
+    with open(screen) as output, subprocess.Popen([*shell, CARGO + start], **options, **clone) as server:
+        os.close(device)
         try:
             printed = ""
             while "CAIRN_ENDPOINT=" not in printed:
-                line = server.stdout.readline()
+                line = output.readline()
                 assert line, printed
                 printed += line
             exports = "".join(re.findall(r"^ *(export .*\n)", printed, re.MULTILINE))
@@ -63,7 +66,9 @@ def second_terminal(clone, start):
             yield lambda script: run(*shell, prelude + script.replace(PRINTED_ENDPOINT, endpoint), **clone)
         finally:
             os.killpg(server.pid, signal.SIGTERM)
-            server.communicate()
+            # Reading fails once the server has exited and closed the terminal.
+            with suppress(OSError):
+                output.read()
 
 
 def test_the_readme(clone):

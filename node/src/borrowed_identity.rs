@@ -13,7 +13,7 @@ use cairn_dirs::credentials::{Credentials, KeySource};
 use cairn_dirs::identity;
 use cairn_dirs::identity::node_dir::{NodeDir, State};
 use cairn_dirs::world::World;
-use cairn_host::Fatal;
+use cairn_host::{Fatal, files};
 use cairn_membership::tokens::TokenIssuer;
 use cairn_membership::{Member, Members, members_of};
 use cairn_model::NodeId;
@@ -107,7 +107,7 @@ pub async fn join_token(
 /// `given` is `None`. Returns the credentials that are valid now.
 ///
 /// # Errors
-/// A directory of another kind, and a cluster that does not answer.
+/// Given keys that root has or had, a directory of another kind, and a cluster that does not answer.
 #[boxed]
 pub async fn replace_root_keys(
     dir: &Path,
@@ -117,6 +117,18 @@ pub async fn replace_root_keys(
     let member = connect_as_voter(dir, &world).await?;
     let root = given.unwrap_or_else(|| Credentials::generate(world.entropy.as_ref()));
     let (metadata, entropy) = (member.metadata.as_ref(), world.entropy.as_ref());
+    if let Some(stored) = users::StoredRoot::read(metadata).await?
+        && (stored.credentials.secret_key == root.secret_key || stored.has_replaced(&root))
+    {
+        member.leave().await;
+        let why = format!(
+            "root has or had this secret key, so nothing was changed. To generate new keys, run\n  \
+             env -u CAIRN_ROOT_ACCESS_KEY -u CAIRN_ROOT_SECRET_KEY -u CAIRN_ROOT_ACCESS_KEY_FILE -u CAIRN_ROOT_SECRET_KEY_FILE cairn root-keys {0}\n\
+             or, in a container without a shell,\n  cairn admin --dir {0} user add root --replace-keys",
+            files::pasteable(dir)
+        );
+        return Err(Fatal::new("CAIRN_ROOT_SECRET_KEY", why));
+    }
     users::ensure_root(metadata, &root, KeySource::Other, entropy).await?;
     member.leave().await;
     root.keep(dir);

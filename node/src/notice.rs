@@ -74,7 +74,12 @@ pub enum Notice<'a> {
         domain: DomainLevel,
     },
     /// Root credentials were generated. They are not shown again.
-    RootGenerated(&'a Credentials),
+    RootGenerated {
+        /// The data directory in which the credentials are saved.
+        dir: &'a Path,
+        /// The credentials.
+        root: &'a Credentials,
+    },
     /// What a server survives.
     Survival(&'a Survival),
     /// A server uses a new disk.

@@ -11,6 +11,7 @@
 
 pub(crate) mod cluster;
 pub mod development;
+mod ignored_keys;
 mod machine;
 mod membership;
 mod parts;
@@ -25,7 +26,7 @@ use async_trait::async_trait;
 use cairn_declarations::bootstrap::Bootstrap;
 use cairn_declarations::{buckets, users};
 use cairn_dirs::budget::ProcessBudget;
-use cairn_dirs::credentials::{Credentials, Origin, REMAINING_ACCESS};
+use cairn_dirs::credentials::{Credentials, KeySource, Origin, REMAINING_ACCESS};
 use cairn_dirs::fast_dirs::FastDirs;
 use cairn_dirs::hung_dirs::{self, Needed};
 use cairn_dirs::identity::{Directories, new_store, node_dir};
@@ -339,7 +340,8 @@ async fn root(
     settings: &ServerSettings,
     entropy: &dyn Entropy,
 ) -> Result<(Credentials, Origin), Fatal> {
-    let known = users::root(parts.metadata.as_ref()).await?;
+    let stored = users::StoredRoot::read(parts.metadata.as_ref()).await?;
+    let known = stored.as_ref().map(|root| root.credentials.clone());
     // A store is new until it has a root user, also if a first start that failed has left its files.
     let is_new = known.is_none();
     if is_new && settings.forbids_new_store {
@@ -348,12 +350,16 @@ async fn root(
     // The credentials are read from the directory whose metadata is in use, because one that was missing for a while
     // may have older ones.
     let dir = &parts.dirs.found_in;
-    let recorded = users::root_key_source(parts.metadata.as_ref()).await?;
+    let recorded = stored
+        .as_ref()
+        .map_or(KeySource::Unknown, |root| root.source);
+    let is_revoked =
+        |keys: &Credentials| stored.as_ref().is_some_and(|root| root.has_replaced(keys));
     let source = recorded.with_directory(dir, known.as_ref());
     let (root, origin) = match settings.serve.gateway.preset {
-        Preset::Production => Credentials::find(dir, known.clone(), source, entropy)?,
+        Preset::Production => Credentials::find(dir, known.clone(), source, &is_revoked, entropy)?,
         // The keys in the environment of a test are well known too.
-        Preset::Development => Credentials::find_stored(dir, known.clone(), entropy)?,
+        Preset::Development => Credentials::find_stored(dir, known.clone(), &is_revoked, entropy)?,
     };
     let is_unchanged = known.as_ref() == Some(&root);
     let source = source.after_start(origin, is_unchanged);

@@ -90,6 +90,11 @@ fn a_revoked_key_stays_revoked() {
         "second-secret",
     ));
     await_access(&server, "second-secret", [200, 403]);
+    // A rollback of the deployment declares the first secret key again.
+    let mut rollback = apply(&site, &server, &declaration("photos", "own"), SECRET);
+    assert!(must_run_and_say(&mut rollback).contains("stays revoked"));
+    await_access(&server, SECRET, [403, 403]);
+    await_access(&server, "second-secret", [200, 403]);
 }
 
 #[test]

@@ -175,9 +175,19 @@ fn a_user_of_several_buckets_is_added_shown_and_removed() {
         assert!(shown.contains(part), "{part}: {shown}");
     }
 
-    // An account with the same name is removed first.
-    must_run(&mut admin("user add app"));
-    assert!(must_run_and_say(&mut admin("user remove app")).contains("remains"));
+    // A name that can mean the user or an account is refused.
+    assert!(must_fail(&mut admin("user add app --replace-keys")).contains("key add --user app"));
+    must_run(&mut admin(
+        "user add app --access-key tenant --secret-key their-secret",
+    ));
+    let refused = must_fail(&mut admin("user remove app"));
+    for form in ["user remove tenant", "user remove app --account root"] {
+        assert!(refused.contains(form), "{refused}");
+    }
+    must_run(&mut admin(
+        "user add app --account app --replace-keys --access-key tenant --secret-key other-secret",
+    ));
+    must_run(&mut admin("user remove tenant"));
     assert_eq!(status(&app, &Call::new("GET", "one")), 200);
     must_run(&mut admin("user remove app"));
     assert_eq!(status(&app, &Call::new("GET", "one")), 403);

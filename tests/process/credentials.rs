@@ -1,5 +1,5 @@
-//! The first start without credentials generates them, prints them once, and stores them in a file that only
-//! the owner can read.
+//! The first start without credentials generates them, and stores them in a file that only the owner can read. The
+//! manual's tests show that a terminal gets them.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -8,11 +8,11 @@ use std::process::Command;
 use cairn_compat_suite::Client;
 use cairn_tests::binary;
 use cairn_tests::s3::{make_bucket, must_put};
-use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Site};
+use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Site, without_settings};
 use cairn_tests::tools::must_run;
 
 #[test]
-fn generated_credentials_are_printed_once_and_stay() {
+fn generated_credentials_stay_and_reach_no_log() {
     let mut site = Site::new(1);
     site.credentials_given = false;
     let server = site.start();
@@ -32,28 +32,23 @@ fn generated_credentials_are_printed_once_and_stay() {
         .trim_end()
         .split_once('\n')
         .expect("the file has two lines");
-    for needed in [
-        access,
-        secret,
-        "export AWS_ENDPOINT_URL=",
-        file.to_str().unwrap(),
-    ] {
-        site.wait_for_output(needed);
-    }
+    site.wait_for_output(file.to_str().unwrap());
+    site.wait_for_output("cairn profile --dir");
+    let mut profile = Command::new(binary::cairn());
+    without_settings(&mut profile);
+    assert!(must_run(profile.args(["profile", "--dir"]).args(&site.directories)).contains(secret));
     let client = Client::new(&server.endpoint, access, secret).expect("the endpoint is valid");
     make_bucket(&client, "first");
     must_put(&client, "first/k", b"x");
     server.stop();
 
-    let times = site.printed().matches(secret).count();
     let server = site.start();
     let client = Client::new(&server.endpoint, access, secret).expect("the endpoint is valid");
     must_put(&client, "first/k", b"y");
     server.stop();
-    assert_eq!(
-        site.printed().matches(secret).count(),
-        times,
-        "the secret key was printed again"
+    assert!(
+        !site.printed().contains(secret),
+        "the log has the secret key"
     );
 }
 

@@ -7,8 +7,8 @@ use cairn_tests::binary;
 use cairn_tests::network::Network;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::server::{Server, Site};
-use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
+use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Server, Site};
+use cairn_tests::tools::{must_fail, must_run};
 use serde_json::Value;
 
 const LENGTHS: [usize; 3] = [100, 5_000, 300_001];
@@ -184,14 +184,44 @@ fn a_member_neither_replaces_the_keys_of_root_nor_applies_a_bootstrap_file() {
         404
     );
 
+    let await_fault = |is_expected: bool| {
+        eventually("the status follows the keys", HANG_LIMIT, || {
+            // The command fails until the directory has the new keys.
+            let mut command = offline(&first, &["admin", "--dir"]);
+            let output = command.args(["cluster", "--json"]).output().unwrap();
+            let has_fault = String::from_utf8_lossy(&output.stdout).contains("root variables");
+            let is_reached = output.status.success() && has_fault == is_expected;
+            is_reached.then_some(()).ok_or(format!("{output:?}"))
+        });
+    };
+    await_fault(true);
+
+    let with_keys = |access_key: &str, secret_key: &str| {
+        let mut command = offline(&second, &["root-keys"]);
+        command.env("CAIRN_ROOT_ACCESS_KEY", access_key);
+        command.env("CAIRN_ROOT_SECRET_KEY", secret_key);
+        command
+    };
+    must_run(&mut with_keys("another", "another-secret"));
+    await_fault(false);
     // Keys from the environment may be those that have leaked.
-    let said = must_run_and_say(
-        offline(&second, &["root-keys"])
-            .env("CAIRN_ROOT_ACCESS_KEY", "another")
-            .env("CAIRN_ROOT_SECRET_KEY", "another-secret"),
-    );
-    assert!(said.contains("No keys were generated"), "{said}");
-    assert!(!said.contains("no longer work"), "{said}");
+    for (access_key, secret_key) in [("another", "another-secret"), (ACCESS_KEY, SECRET_KEY)] {
+        assert!(must_fail(&mut with_keys(access_key, secret_key)).contains("env -u"));
+    }
+    let former = [
+        "user",
+        "add",
+        "root",
+        "--replace-keys",
+        "--access-key",
+        ACCESS_KEY,
+        "--secret-key",
+        SECRET_KEY,
+    ];
+    eventually("the former keys are refused", HANG_LIMIT, || {
+        let said = must_fail(offline(&second, &["admin", "--dir"]).args(former));
+        said.contains("stay revoked").then_some(()).ok_or(said)
+    });
     must_run(&mut offline(&second, &["root-keys"]));
     one.stop();
     let one = first.start();

@@ -97,6 +97,73 @@ fn restored_metadata_does_not_undo_a_change_of_the_keys() {
 }
 
 #[test]
+fn a_restart_with_old_variables_or_an_old_file_revives_no_root_keys() {
+    let mut site = Site::new(1);
+    start(&mut site, MINIO, LEAKED).stop();
+    let file = site.directories[0].join("root-credentials");
+    let old_file = std::fs::read(&file).unwrap();
+    assert_eq!(accepted(&mut site, CURRENT), [false, true]);
+    for names in [MINIO, CAIRN] {
+        std::fs::write(&file, &old_file).unwrap();
+        let server = start(&mut site, names, LEAKED);
+        assert!(!is_accepted(&server.client, LEAKED) && is_accepted(&server.client, CURRENT));
+        server.stop();
+    }
+    assert_eq!(site.printed().matches("stay revoked").count(), 4);
+}
+
+#[test]
+fn a_restart_with_the_same_bootstrap_file_undoes_no_revocation() {
+    const REOPENED: Keys = ("reopened", "reopened-secret");
+    const DECLARED: Keys = ("admin", "newly-declared");
+    let mut site = Site::new(1);
+    let file = site.home().join("bootstrap.toml");
+    site.arguments = vec![format!("--bootstrap={}", file.display())];
+    let restart = |(access_key, secret_key): Keys, valid: Option<Keys>| {
+        let user =
+            format!("id = 'alice'\naccess_key = '{access_key}'\nsecret_key = '{secret_key}'");
+        let others = "[[bucket]]\nname = 'hers'\nowner = 'alice'\n[[kms_key]]\nid = 'key'";
+        std::fs::write(&file, format!("[[user]]\n{user}\n{others}")).unwrap();
+        let server = site.start();
+        for keys in [LEAKED, CURRENT, REOPENED, DECLARED] {
+            assert_eq!(
+                is_accepted(&server.client, keys),
+                Some(keys) == valid,
+                "{keys:?}"
+            );
+        }
+        server
+    };
+    let admin = |server: &Server<'_>, command: &str| {
+        must_run_and_say(&mut server.admin(&command.split(' ').collect::<Vec<_>>()))
+    };
+    let add = |option: &str, (access_key, secret_key): Keys| {
+        format!("user add alice {option} --access-key {access_key} --secret-key {secret_key}")
+    };
+    let server = restart(LEAKED, Some(LEAKED));
+    admin(&server, &add("--replace-keys", CURRENT));
+    admin(&server, "key disable key");
+    server.stop();
+
+    let server = restart(LEAKED, Some(CURRENT));
+    assert!(site.printed().contains("stay revoked"));
+    assert!(admin(&server, "key show key").contains("disabled"));
+    assert!(admin(&server, "user remove alice").contains("buckets remain: hers"));
+    server.stop();
+
+    let server = restart(LEAKED, None);
+    assert!(site.printed().contains("stays removed"));
+    assert!(admin(&server, &add("--reopen", REOPENED)).contains("buckets: hers"));
+    server.stop();
+
+    for declared in [LEAKED, CURRENT] {
+        restart(declared, Some(REOPENED)).stop();
+    }
+    restart(DECLARED, Some(DECLARED)).stop();
+    restart(LEAKED, Some(DECLARED)).stop();
+}
+
+#[test]
 fn service_accounts_are_listed_with_their_owner_and_removed_by_their_key() {
     let site = Site::new(1);
     let server = site.start();
@@ -140,6 +207,13 @@ fn service_accounts_are_listed_with_their_owner_and_removed_by_their_key() {
     for part in ["user/anna.", "policy readwrite of user anna", "s3:List*"] {
         assert!(shown.contains(part), "{part}: {shown}");
     }
+
+    let own = must_run(&mut admin("key list --user anna"));
+    let removal = format!("key remove {} --user anna", own.split('\t').next().unwrap());
+    assert!(
+        must_run_and_say(&mut admin(&removal)).contains("of-anna of the same user stays valid")
+    );
+    assert!(is_accepted(&server.client, ("of-anna", "their-secret")));
 
     must_fail(&mut admin("key remove of-root --user anna"));
     for (command, key) in [

@@ -82,6 +82,21 @@ impl Account<'_> {
         Ok(keys)
     }
 
+    /// Returns the access keys of the service accounts of a user, or of the root user.
+    fn service_keys(&self, user: Option<&str>) -> Result<Vec<Value>, Fatal> {
+        let (owner, mut keys) = (self.user(user)?, Vec::new());
+        // The path of a service account names its owner too, but a path can be changed.
+        for other in self.users()? {
+            if other
+                .get("OwnerId")
+                .is_some_and(|id| id == text_of(&owner, "UserId"))
+            {
+                keys.extend(self.access_keys(Some(text_of(&other, "UserName")))?);
+            }
+        }
+        Ok(keys)
+    }
+
     /// Shows fields of each item of a list. JSON has all fields.
     fn show(
         &self,
@@ -310,17 +325,7 @@ pub(super) fn has_expired(key: &Value) -> bool {
 /// Lists the access keys of a user or of the root user, and then the keys of its service accounts.
 fn list_keys(account: &Account<'_>, user: Option<&str>) -> Result<(), Fatal> {
     const FIELDS: [&str; 4] = ["AccessKeyId", "Status", "CreateDate", "Expiration"];
-    let (keys, owner) = (account.access_keys(user)?, account.user(user)?);
-    let mut service_keys = Vec::new();
-    // The path of a service account names its owner too, but a path can be changed.
-    for other in account.users()? {
-        if other
-            .get("OwnerId")
-            .is_some_and(|id| id == text_of(&owner, "UserId"))
-        {
-            service_keys.extend(account.access_keys(Some(text_of(&other, "UserName")))?);
-        }
-    }
+    let (keys, service_keys) = (account.access_keys(user)?, account.service_keys(user)?);
     let all = json!({ "AccessKeyMetadata": keys, "ServiceAccounts": service_keys });
     console::report(&all, |_| {
         let noun = user.map_or("additional access keys", |_| "access keys");
@@ -418,6 +423,10 @@ fn change_key(
     }
     let missing = match account.call(operation, &parameters) {
         Err(why) if why.has_code(NO_SUCH_ENTITY) => why,
+        Ok(_) if operation == "DeleteAccessKey" => {
+            name_service_accounts(account, user);
+            return Ok(());
+        }
         changed => return changed.map(drop),
     };
     let Some(holder) = account.service_account(&args.access_key)? else {
@@ -434,6 +443,24 @@ fn change_key(
         delete_user(account, name)?;
     }
     Ok(())
+}
+
+/// Names the service accounts of a user that has lost a key, because a holder of that key could have created them.
+fn name_service_accounts(account: &Account<'_>, user: Option<&str>) {
+    // The key is gone, so a failure of these requests is no failure of the command.
+    let keys = account.service_keys(user).unwrap_or_else(|why| {
+        console::notice(format_args!(
+            "The service accounts of the user were not revoked, and cannot be listed: {why}"
+        ));
+        Vec::new()
+    });
+    for key in keys.iter().filter(|key| text_of(key, "Status") == "Active") {
+        let key = console::printable(text_of(key, "AccessKeyId"));
+        console::notice(format_args!(
+            "The service account {key} of the same user stays valid. `cairn admin key remove {key} --account {}` removes it.",
+            account.id
+        ));
+    }
 }
 
 pub(super) fn key(client: &Client, command: &KeyCommand) -> Result<(), Fatal> {

@@ -1,6 +1,7 @@
 //! `cairn admin user`.
 
 use cairn_api::accounts::{NewUser, User, Users};
+use cairn_api::shell_word;
 use cairn_dirs::credentials::Credentials;
 use cairn_identity::users::ROOT;
 use cairn_policy::AccessLevel;
@@ -32,6 +33,10 @@ pub(super) fn run(client: &Client, command: UserCommand) -> Result<(), Fatal> {
             access_key: name,
             account: None,
         } => remove(client, &name),
+        UserCommand::Add(args) if args.replace_keys => {
+            check_replacement(client, &args)?;
+            add_account(client, args)
+        }
         UserCommand::Add(args) if args.account.is_some() || !args.bucket.is_empty() => {
             add_user(client, &args)
         }
@@ -78,30 +83,100 @@ fn add_user(client: &Client, args: &NewUserArgs) -> Result<(), Fatal> {
     Ok(())
 }
 
+/// Returns whether the account root has a user or a service account with this name.
+fn is_user_of_root(client: &Client, name: &str) -> Result<bool, Fatal> {
+    match (Account { client, id: ROOT }).find_user(name) {
+        Ok(_) => Ok(true),
+        // The name of an account need not be a valid user name.
+        Err(why) if why.has_code(NO_SUCH_ENTITY) || why.has_code("ValidationError") => Ok(false),
+        Err(why) => Err(why),
+    }
+}
+
 /// Removes the account with this access key or this id, or else a user of the account root.
 fn remove(client: &Client, name: &str) -> Result<(), Fatal> {
-    let known = users(client)?;
-    let is_key = known.iter().any(|user| user.access_key == name);
-    let named = known.iter().find(|user| !is_key && user.id == name);
-    let root = Account { client, id: ROOT };
-    let user = root.find_user(name);
-    let is_no_user = user.as_ref().is_err_and(|why| why.has_code(NO_SUCH_ENTITY));
-    if !is_key && named.is_none() && !is_no_user {
-        return accounts::remove_user(&root, name);
-    }
-    let access_key = named.map_or(name, |user| &user.access_key);
-    let path = format!("{USERS}/{}", usage::encoded(access_key));
-    client.call("DELETE", &path, Vec::new()).inspect_err(|why| {
-        if why.has_code("NoSuchUser") {
-            console::notice("No account and no user of the account root has this name. For a user of another account, add --account.");
+    let mut named = users(client)?;
+    named.retain(|account| account.access_key == name || account.id == name);
+    match (named.as_slice(), is_user_of_root(client, name)?) {
+        ([], true) => accounts::remove_user(&Account { client, id: ROOT }, name),
+        // The server explains what else the name may be, such as the access key of a user.
+        ([], false) => close_account(client, name).inspect_err(|why| {
+            if why.has_code("NoSuchUser") {
+                console::notice("No account and no user of the account root has this name. For a user of another account, add --account.");
+            }
+        }),
+        ([account], false) => {
+            close_account(client, &account.access_key)?;
+            if let Some(buckets) = bucket_list(client, &account.id) {
+                console::notice(format_args!(
+                    "The account's buckets remain: {buckets}. Anonymous clients and other accounts keep the access that their policies and ACLs grant. `cairn anonymous set none s3://BUCKET` ends anonymous access."
+                ));
+            }
+            accounts::done("removed", name)
         }
-    })?;
-    if user.is_ok() {
-        console::notice(format_args!(
-            "The account was removed, but the user {name} of the account root remains. `cairn admin user remove {name} --account root` removes it."
-        ));
+        (named, is_user) => {
+            let mut forms: Vec<_> = named.iter().map(|one| removal_of(one, name)).collect();
+            forms.extend(is_user.then(|| {
+                let name = shell_word(name);
+                format!("the user of the account root: cairn admin user remove {name} --account root")
+            }));
+            let forms = forms.join("\n  ");
+            let why = format!("the name is ambiguous, so nothing was removed. To remove\n  {forms}");
+            Err(Fatal::new(name, why))
+        }
     }
-    accounts::done("removed", name)
+}
+
+fn close_account(client: &Client, access_key: &str) -> Result<(), Fatal> {
+    let path = format!("{USERS}/{}", usage::encoded(access_key));
+    client.call("DELETE", &path, Vec::new()).map(drop)
+}
+
+/// Says how to remove an account without using its ambiguous name.
+fn removal_of(account: &User, ambiguous: &str) -> String {
+    let id = shell_word(&account.id);
+    let mut names = [&account.access_key, &account.id].into_iter();
+    match names.find(|name| *name != ambiguous) {
+        Some(name) => format!(
+            "the account {id}: cairn admin user remove {}",
+            shell_word(name)
+        ),
+        None => format!(
+            "the account {id}: cairn admin user add {id} --account {id} --replace-keys, and then remove it by its new access key"
+        ),
+    }
+}
+
+/// Names the buckets of an account. Returns `None` if it has none.
+fn bucket_list(client: &Client, id: &str) -> Option<String> {
+    let mut names = Vec::new();
+    let listed = usage::for_all(client, "buckets", |bucket| {
+        if bucket.account == id {
+            names.push(bucket.name);
+        }
+    });
+    match listed {
+        Ok(()) => (!names.is_empty()).then(|| names.join(", ")),
+        // An administrator of users need not have the permission to read usage.
+        Err(_) => Some("see `cairn admin bucket usage`".to_owned()),
+    }
+}
+
+/// Refuses `--replace-keys` if the operator may mean a user, whose keys would stay valid.
+fn check_replacement(client: &Client, args: &NewUserArgs) -> Result<(), Fatal> {
+    let account = match &args.account {
+        Some(id) if *id == args.id => return Ok(()),
+        Some(id) => id,
+        None if args.id != ROOT && is_user_of_root(client, &args.id)? => ROOT,
+        None => return Ok(()),
+    };
+    let (name, account) = (shell_word(&args.id), shell_word(account));
+    let why = format!(
+        "--replace-keys applies to accounts, not to their users, so nothing was changed. To replace the keys of\n  \
+         the user of the account {account}: cairn admin key add --user {name} --account {account}, and then `key remove` for the old key\n  \
+         an account named {name}: cairn admin user add {name} --account {name} --replace-keys"
+    );
+    Err(Fatal::new(&args.id, why))
 }
 
 fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
@@ -113,6 +188,7 @@ fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
         access_key: keys.access_key.clone(),
         secret_key: keys.secret_key.clone(),
         replace_keys: args.replace_keys,
+        reopen: args.reopen,
     };
     match client.submit("POST", USERS, &user) {
         // An older server does not know the field.
@@ -134,8 +210,14 @@ fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
         },
         None,
     );
-    if args.replace_keys {
-        console::line("keys that this user had before no longer work");
+    if args.reopen {
+        console::notice(format_args!(
+            "The account is open, with everything that it had before a removal. Its buckets: {1}. Its additional keys, service accounts, users and roles work again. Review `cairn admin key list --account {0}` and `cairn admin user list --account {0}`.",
+            args.id,
+            bucket_list(client, &args.id).as_deref().unwrap_or("none")
+        ));
+    } else if args.replace_keys {
+        console::line("other keys that this user had before no longer work");
         console::notice(format_args!(
             "The additional keys, service accounts and users of the account remain valid. Review `cairn admin key list --account {0}` and `cairn admin user list --account {0}`.",
             args.id

@@ -381,7 +381,7 @@ pub(crate) enum UserCommand {
     /// Revoke the access of an account or one of its users. Buckets and objects are kept
     Remove {
         /// Account ID, or the access key of its root user. With --account, or if there is no such account, a user name or the
-        /// access key of a service account
+        /// access key of a service account. A name that could mean several of these is refused
         #[arg(value_name = "NAME")]
         access_key: String,
         /// Account that the user belongs to. Defaults to root
@@ -391,15 +391,16 @@ pub(crate) enum UserCommand {
 }
 
 /// The options of `user add` that apply only to a new account.
-const ACCOUNT_OPTIONS: [&str; 3] = ["display_name", "email", "replace_keys"];
+const ACCOUNT_OPTIONS: [&str; 4] = ["display_name", "email", "replace_keys", "reopen"];
 
 #[derive(Debug, Parser)]
 pub(crate) struct NewUserArgs {
     /// ID of the new account, which owns the buckets and objects that its users create. With --bucket or
     /// --account, a user name
     pub(crate) id: String,
-    /// Add a user to this account. Without --bucket, the user has no permissions until a policy is attached
-    #[arg(long, value_name = "ID", conflicts_with_all = ACCOUNT_OPTIONS)]
+    /// Add a user to this account. Without --bucket, the user has no permissions until a policy is attached. With
+    /// --replace-keys, repeat the ID here if a user of the account root has the same name
+    #[arg(long, value_name = "ID", conflicts_with_all = ["display_name", "email", "reopen"])]
     pub(crate) account: Option<String>,
     /// Create a user that can read and write only this bucket. Repeat the option, or separate names with commas, for
     /// several buckets. The account defaults to root
@@ -429,6 +430,9 @@ pub(crate) struct NewUserArgs {
     /// Rotate the keys of an existing account's root user. The old keys stop working
     #[arg(long)]
     pub(crate) replace_keys: bool,
+    /// Bring a removed account back, with its buckets, users and roles. The keys of its users work again
+    #[arg(long)]
+    pub(crate) reopen: bool,
 }
 
 #[derive(Debug, Subcommand)]

@@ -99,6 +99,42 @@ async fn keys_of_a_user_that_exists_are_replaced_only_where_that_is_asked_for() 
     assert_eq!(signs().await, 200);
 }
 
+#[tokio::test]
+async fn the_name_of_a_removed_account_is_refused_unless_it_is_reopened() {
+    let site = Site::new(1, 0);
+    let add = async |fields: &str| {
+        let document = CAROL.replace("\"}", &format!("\"{fields}}}"));
+        let added = site.call_as("root", Method::POST, "/v1/users", &[], document);
+        added.await
+    };
+    let signs = async || {
+        site.call_as("carol", Method::GET, "/", &[], "")
+            .await
+            .status
+    };
+    assert_eq!(add("").await.status, 200);
+    let removed = site.call_as("root", Method::DELETE, "/v1/users/carolkey", &[], "");
+    assert_eq!(removed.await.status, 204);
+    for fields in ["", r#","replace_keys":false"#, r#","replace_keys":true"#] {
+        let refused = add(fields).await;
+        assert_eq!(refused.status, 409, "{}", refused.text());
+        assert!(refused.text().contains("user add carol --reopen"));
+    }
+    assert_eq!(signs().await, 403);
+    assert_eq!(add(r#","reopen":true"#).await.status, 200);
+    assert_eq!(signs().await, 200);
+}
+
+#[tokio::test]
+async fn a_claim_mapping_needs_an_explicit_prefix() {
+    let site = Site::new(1, 0);
+    let mapping = r#"{"issuer":"https://id.example","claim":"groups","client_ids":["cairn"]}"#;
+    let refused = site.call_as("root", Method::PUT, "/v1/claim-mappings", &[], mapping);
+    let refused = refused.await;
+    assert_eq!(refused.status, 400);
+    assert!(refused.text().contains("--prefix ''"), "{}", refused.text());
+}
+
 /// Older releases stored root's secret with its line end, and some clients use it with the line end
 /// too.
 #[tokio::test]

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cairn_dirs::credentials::{Credentials, KeySource};
 use cairn_host::Fatal;
-use cairn_identity::users::ROOT;
+use cairn_identity::users::{KeyHistory, ROOT};
 use cairn_keys::{DataKey, open_user, seal_encryption_key, seal_user};
 use cairn_membership::startup_calls::{self, ask, command};
 use cairn_model::format_version::LEVEL_OF_ENCRYPTION;
@@ -14,35 +14,69 @@ use cairn_wire::metadata::change_encryption_key::Change;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    ChangeEncryptionKey, GetEncryptionKeys, GetUser, KeyVersion, ListUsers, PutSettings, PutUser,
-    User,
+    ChangeEncryptionKey, GetAccount, GetEncryptionKeys, GetUser, KeyVersion, ListUsers,
+    PutSettings, PutUser, User,
 };
 use cairn_world::Entropy;
 
 use crate::bootstrap::Bootstrap;
 use crate::buckets;
 
-async fn root_row(metadata: &dyn MetadataService) -> Result<Option<User>, Fatal> {
-    let all = Asked::ListUsers(ListUsers { sealed: true });
-    let Kind::Users(found) = ask(metadata, all).await? else {
-        return Err(Fatal::new("metadata", "an unexpected response"));
-    };
-    Ok(found.users.into_iter().find(|user| user.root))
+/// The root users of all accounts, with encrypted secret keys.
+async fn accounts(metadata: &dyn MetadataService) -> Result<Vec<User>, Fatal> {
+    match ask(metadata, Asked::ListUsers(ListUsers { sealed: true })).await? {
+        Kind::Users(found) => Ok(found.users),
+        _ => Err(Fatal::new("metadata", "an unexpected response")),
+    }
 }
 
-/// What has set the credentials of the root user, according to the metadata.
-pub async fn root_key_source(metadata: &dyn MetadataService) -> Result<KeySource, Fatal> {
-    let root = root_row(metadata).await?.unwrap_or_default();
-    Ok(KeySource::of_settings(&root.extra))
+async fn is_removed(metadata: &dyn MetadataService, id: &str) -> Result<bool, Fatal> {
+    let query = GetAccount {
+        account: id.to_owned(),
+        ..GetAccount::default()
+    };
+    match ask(metadata, Asked::GetAccount(query)).await? {
+        Kind::Account(found) => Ok(found.closed.is_some()),
+        _ => Err(Fatal::new("metadata", "an unexpected response")),
+    }
+}
+
+/// The root user as the metadata has it.
+#[derive(Debug)]
+pub struct StoredRoot {
+    /// The valid keys.
+    pub credentials: Credentials,
+    /// What has set the keys.
+    pub source: KeySource,
+    history: KeyHistory,
+}
+
+impl StoredRoot {
+    /// Reads the root user. Returns `None` if there is none yet.
+    pub async fn read(metadata: &dyn MetadataService) -> Result<Option<Self>, Fatal> {
+        let Some(mut root) = accounts(metadata).await?.into_iter().find(|user| user.root) else {
+            return Ok(None);
+        };
+        let history = open(metadata, &mut root).await?;
+        Ok(Some(Self {
+            credentials: Credentials::typed(&root.access_key, &root.secret_key),
+            source: KeySource::of_settings(&root.extra),
+            history,
+        }))
+    }
+
+    /// Returns whether root has had these keys, and has other keys now.
+    #[must_use]
+    pub fn has_replaced(&self, keys: &Credentials) -> bool {
+        *keys != self.credentials && self.history.contains(&keys.access_key, &keys.secret_key)
+    }
 }
 
 /// The credentials of the root user in the metadata; `None` if there is no root user yet.
 pub async fn root(metadata: &dyn MetadataService) -> Result<Option<Credentials>, Fatal> {
-    let Some(mut root) = root_row(metadata).await? else {
-        return Ok(None);
-    };
-    open(metadata, &mut root).await?;
-    Ok(Some(Credentials::typed(&root.access_key, &root.secret_key)))
+    Ok(StoredRoot::read(metadata)
+        .await?
+        .map(|root| root.credentials))
 }
 
 /// The secret of an access key as it is stored, which tells whether it has changed without the master key.
@@ -64,45 +98,116 @@ pub async fn sealed_secret(
         .map(|user| user.sealed_secret))
 }
 
-/// Decrypts the secret key of a user. Asks for the master key only if it is needed, because a store with secret keys in
-/// clear text may not have one yet.
-async fn open(metadata: &dyn MetadataService, user: &mut User) -> Result<(), Fatal> {
-    if user.sealed_secret.is_empty() {
-        return Ok(());
+/// Decrypts the secret key of a user, and returns the history of its account. Asks for the master key only if it is
+/// needed, because a store with secret keys in clear text may not have one yet.
+async fn open(metadata: &dyn MetadataService, user: &mut User) -> Result<KeyHistory, Fatal> {
+    let master = if user.sealed_secret.is_empty() {
+        None
+    } else {
+        startup_calls::master_key(metadata).await?
+    };
+    if let Some(key) = &master {
+        open_user(key, user).map_err(|error| Fatal::new(&user.access_key, error))?;
     }
-    match startup_calls::master_key(metadata).await? {
-        Some(key) => open_user(&key, user).map_err(|error| Fatal::new(&user.access_key, error)),
-        None => Ok(()),
-    }
+    Ok(KeyHistory::read(&user.extra, master))
 }
 
-/// Gives the root user these credentials, and records their source.
+/// Gives the root user these credentials, and records their source and the keys that they replace.
 pub async fn ensure_root(
     metadata: &dyn MetadataService,
     credentials: &Credentials,
     source: KeySource,
     entropy: &dyn Entropy,
 ) -> Result<(), Fatal> {
+    let mut extra = source.settings();
+    if let Some(mut stored) = StoredRoot::read(metadata).await? {
+        let old = &stored.credentials;
+        if old != credentials {
+            stored.history.add(&old.access_key, &old.secret_key);
+        }
+        extra.extend(stored.history.setting());
+    }
     let user = User {
         id: ROOT.to_owned(),
         display_name: ROOT.to_owned(),
         access_key: credentials.access_key.clone(),
         secret_key: credentials.secret_key.clone(),
         root: true,
-        extra: source.settings(),
+        extra,
         ..User::default()
     };
     ensure(metadata, user, entropy).await
 }
 
-/// Applies a bootstrap file.
+fn has_same_keys(one: &User, other: &User) -> bool {
+    (&one.access_key, &one.secret_key) == (&other.access_key, &other.secret_key)
+}
+
+/// Applies a user of the bootstrap file. Each pair of keys is applied once, so that a restart undoes no revocation.
+async fn apply_user(
+    metadata: &dyn MetadataService,
+    mut declared: User,
+    mut stored: Option<User>,
+    entropy: &dyn Entropy,
+) -> Result<(), Fatal> {
+    let mut history = match &mut stored {
+        Some(stored) => open(metadata, stored).await?,
+        None => KeyHistory::read(&[], startup_calls::master_key(metadata).await?),
+    };
+    let was_applied = history.contains(&declared.access_key, &declared.secret_key);
+    history.add_declared(&declared.access_key, &declared.secret_key);
+    if let Some(stored) = stored
+        && was_applied
+        && !has_same_keys(&stored, &declared)
+    {
+        tracing::warn!(
+            account = declared.id,
+            "the keys that the bootstrap file declares for this account were replaced, and stay revoked. Declare the current keys or new keys"
+        );
+        (declared.access_key, declared.secret_key) = (stored.access_key, stored.secret_key);
+    }
+    declared.extra.extend(history.setting());
+    ensure(metadata, declared, entropy).await
+}
+
+/// Returns the ID of an existing account for which a bootstrap file declares keys that were never applied.
+pub async fn with_unapplied_keys(
+    metadata: &dyn MetadataService,
+    bootstrap: &Bootstrap,
+) -> Result<Option<String>, Fatal> {
+    for mut stored in accounts(metadata).await? {
+        let Some(declared) = bootstrap.users().find(|user| user.id == stored.id) else {
+            continue;
+        };
+        let history = open(metadata, &mut stored).await?;
+        if !has_same_keys(&stored, &declared)
+            && !history.contains(&declared.access_key, &declared.secret_key)
+        {
+            return Ok(Some(stored.id));
+        }
+    }
+    Ok(None)
+}
+
+/// Applies a bootstrap file, except for what an operator has revoked.
 pub async fn apply_bootstrap(
     metadata: &dyn MetadataService,
     bootstrap: &Bootstrap,
     entropy: &dyn Entropy,
 ) -> Result<(), Fatal> {
+    let accounts = accounts(metadata).await?;
+    let mut declared_buckets = bootstrap.buckets.clone();
     for user in bootstrap.users() {
-        ensure(metadata, user, entropy).await?;
+        let stored = accounts.iter().find(|stored| stored.id == user.id).cloned();
+        if stored.is_none() && is_removed(metadata, &user.id).await? {
+            tracing::warn!(
+                "the account {0} of the bootstrap file was removed, and stays removed. Delete its entries from the file, or run `cairn admin user add {0} --reopen`",
+                user.id
+            );
+            declared_buckets.retain(|bucket| bucket.owner() != user.id);
+        } else {
+            apply_user(metadata, user, stored, entropy).await?;
+        }
     }
     let now = startup_calls::cluster(metadata).await?;
     let current = PutSettings {
@@ -117,7 +222,7 @@ pub async fn apply_bootstrap(
     for id in bootstrap.kms_keys() {
         ensure_kms_key(metadata, id, entropy).await?;
     }
-    buckets::ensure(metadata, &bootstrap.buckets).await
+    buckets::ensure(metadata, &declared_buckets).await
 }
 
 /// Creates a KMS key unless there is one with this ID.
@@ -182,7 +287,7 @@ async fn ensure(
         let sealed = stored.clone();
         open(metadata, &mut stored).await?;
         if is_same(stored, &user) {
-            // Only the source of root's keys can differ. A store that cannot record it, as on a full disk, must still start.
+            // Only the records about the keys can differ. A store that cannot write them, as on a full disk, must still start.
             if sealed.extra != user.extra
                 && let Err(error) = put(
                     metadata,
@@ -193,7 +298,7 @@ async fn ensure(
                 )
                 .await
             {
-                tracing::warn!(%error, "the source of the root credentials could not be recorded");
+                tracing::warn!(account = user.id, %error, "the source or the history of the keys could not be recorded");
             }
             return Ok(());
         }
@@ -254,5 +359,13 @@ fn is_same(stored: User, user: &User) -> bool {
         stored.extra.clone_from(&user.extra);
         stored.secret_key.clone_from(&user.secret_key);
     }
+    stored
+        .extra
+        .retain(|setting| setting.name != KeyHistory::SETTING);
+    let history = user
+        .extra
+        .iter()
+        .filter(|setting| setting.name == KeyHistory::SETTING);
+    stored.extra.extend(history.cloned());
     stored == *user
 }

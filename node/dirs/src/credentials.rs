@@ -18,7 +18,7 @@ use self::variables::OF_CAIRN;
 
 /// Name of the file in the first data directory.
 pub const FILE: &str = "root-credentials";
-/// The keys that an edit of the file has replaced.
+/// The keys that a change of one bit in the file has replaced.
 const REPLACED: &str = "root-credentials.replaced";
 /// What an operator must know after replacing the root credentials.
 pub const REMAINING_ACCESS: &str = "Additional keys and service accounts of root remain valid, and so does everything else that was created with the previous keys. After a leak, review `cairn admin key list --account root`, and follow the runbook \"Rotate a leaked key\"";
@@ -224,8 +224,19 @@ impl Credentials {
         }
     }
 
-    /// Saves these keys before those in the file replace them. No start can tell an edit of the file from a flipped bit,
-    /// and the metadata has no other copy of the old keys.
+    /// Whether two pairs of keys differ in exactly one bit.
+    fn is_one_bit_from(&self, other: &Self) -> bool {
+        let (own, other) = (self.text(), other.text());
+        let pairs = own.bytes().zip(other.bytes());
+        own.len() == other.len()
+            && pairs
+                .map(|(own, other)| (own ^ other).count_ones())
+                .sum::<u32>()
+                == 1
+    }
+
+    /// Saves these keys before those in the file replace them. No start can tell an edit of one bit from damage, and the
+    /// metadata has no other copy of the old keys.
     fn keep_replaced(&self, dir: &Path) {
         let (file, replaced) = (dir.join(FILE), dir.join(REPLACED));
         let [to, from] = [&file, &replaced].map(|path| files::pasteable(path));
@@ -241,7 +252,7 @@ impl Credentials {
     }
 
     /// Finds the root credentials, or generates and writes new ones. `of_store` are those in the metadata, and
-    /// `source` is what has set them.
+    /// `source` is what has set them. Keys for which `is_revoked` holds are ignored, wherever they are found.
     ///
     /// If only the directory has credentials, an interrupted first start wrote them before it could show them to the
     /// operator, so they count as generated now.
@@ -249,12 +260,15 @@ impl Credentials {
         dir: &Path,
         of_store: Option<Self>,
         source: KeySource,
+        is_revoked: &dyn Fn(&Self) -> bool,
         entropy: &dyn Entropy,
     ) -> Result<(Self, Origin), Fatal> {
         if let Some(found) = OF_CAIRN.read_for_store(of_store.as_ref())? {
-            return Ok((found, Origin::Environment));
-        }
-        if let Some(names) = variables::of_minio() {
+            if !is_revoked(&found) {
+                return Ok((found, Origin::Environment));
+            }
+            warn_of_revoked(OF_CAIRN);
+        } else if let Some(names) = variables::of_minio() {
             let follows = of_store.as_ref().is_none_or(|known| match source {
                 KeySource::Minio => true,
                 KeySource::Other => false,
@@ -267,16 +281,20 @@ impl Credentials {
             if !follows {
                 names.warn_of_leftover();
             } else if let Some(found) = names.read_for_store(of_store.as_ref())? {
-                return Ok((found, Origin::MinioVariables));
+                if !is_revoked(&found) {
+                    return Ok((found, Origin::MinioVariables));
+                }
+                warn_of_revoked(names);
             }
         }
-        Self::find_stored(dir, of_store, entropy)
+        Self::find_stored(dir, of_store, is_revoked, entropy)
     }
 
     /// Like [`Credentials::find`], but ignores the environment.
     pub fn find_stored(
         dir: &Path,
         of_store: Option<Self>,
+        is_revoked: &dyn Fn(&Self) -> bool,
         entropy: &dyn Entropy,
     ) -> Result<(Self, Origin), Fatal> {
         let is_damaged = of_store
@@ -286,7 +304,18 @@ impl Credentials {
         match (kept, of_store) {
             (Some(found), None) => return Ok((found, Origin::Generated)),
             (Some(found), Some(known)) if found != known => {
-                known.keep_replaced(dir);
+                let may_be_damage = found.is_one_bit_from(&known);
+                // A flipped bit revokes nothing, so the operator can put the saved keys back.
+                let is_repair = may_be_damage
+                    && std::fs::read(dir.join(REPLACED))
+                        .is_ok_and(|saved| saved == found.text().as_bytes());
+                if is_revoked(&found) && !is_repair {
+                    warn_of_revoked(dir.join(FILE).display());
+                    return Ok((known, Origin::Kept));
+                }
+                if may_be_damage {
+                    known.keep_replaced(dir);
+                }
                 return Ok((found, Origin::Edited));
             }
             (Some(found), Some(_)) | (None, Some(found)) => return Ok((found, Origin::Kept)),
@@ -312,6 +341,12 @@ impl Credentials {
         }
         Ok(self)
     }
+}
+
+fn warn_of_revoked(source: impl std::fmt::Display) {
+    tracing::warn!(
+        "the root keys in {source} were replaced earlier, and stay revoked. Root keeps its current keys. To change them, choose a secret key that root has never had"
+    );
 }
 
 #[cfg(test)]
@@ -374,6 +409,7 @@ mod tests {
                 dir.path(),
                 Some(known.clone()),
                 KeySource::Other,
+                &|_| false,
                 &OsEntropy,
             )
             .unwrap();
@@ -396,6 +432,7 @@ mod tests {
                 dir.path(),
                 Some(of_store.clone()),
                 KeySource::Other,
+                &|keys| *keys == known,
                 &OsEntropy,
             )
             .unwrap()
@@ -408,7 +445,19 @@ mod tests {
             0o600
         );
         std::fs::copy(replaced, dir.path().join(FILE)).unwrap();
-        assert_eq!(find(&flipped), (known, Origin::Edited));
+        assert_eq!(find(&flipped), (known.clone(), Origin::Edited));
+    }
+
+    #[test]
+    fn an_old_file_does_not_bring_replaced_keys_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let leaked = Credentials::typed("root", "password3");
+        let current = Credentials::typed("root", "password2");
+        leaked.write(dir.path()).unwrap();
+        let is_revoked = |keys: &Credentials| *keys == leaked;
+        let found =
+            Credentials::find_stored(dir.path(), Some(current.clone()), &is_revoked, &OsEntropy);
+        assert_eq!(found.unwrap(), (current, Origin::Kept));
     }
 
     #[test]

@@ -19,7 +19,7 @@ use cairn_rpc::MetadataService;
 use tokio::sync::{Notify, mpsc};
 
 use super::membership::Membership;
-use super::{OpenServer, survival};
+use super::{OpenServer, ignored_keys, survival};
 use crate::process::{ClientPort, ClusterNode, Duties, NodePort};
 use crate::traces::Traces;
 use crate::{arrival, outdated_options};
@@ -109,6 +109,7 @@ impl Duties for Machine<'_> {
         tokio::select! {
             failure = self.server.attend(gateway) => failure,
             never = self.take_place(gateway) => match never {},
+            never = ignored_keys::report(self.server, metadata) => match never {},
             never = follow(self.server, metadata, &self.has_answered) => match never {},
         }
     }
@@ -129,7 +130,7 @@ async fn follow(
     let mut root = copy_root(server, metadata).await;
     if matches!(Credentials::from_environment(), Ok(Some(given)) if given != root) {
         tracing::warn!(
-            "ignoring the keys of root in the environment: the cluster has others. `cairn root-keys DIR` replaces them"
+            "ignoring the keys of root in the environment: the cluster has others, which only `cairn root-keys DIR` replaces"
         );
     }
     outdated_options::warn_when_known(metadata, settings.coding, settings.domain, clock).await;

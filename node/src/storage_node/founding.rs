@@ -114,11 +114,15 @@ pub(super) async fn found(
     let metadata = metadata.as_ref();
     let first = directories.first()?;
     let known = users::root(metadata).await?;
-    let (root, origin) = Credentials::find(first, known, KeySource::Other, entropy)?;
+    // No key has been revoked before the founding ends.
+    let (root, origin) = Credentials::find(first, known, KeySource::Other, &|_| false, entropy)?;
     users::ensure_root(metadata, &root, KeySource::Other, entropy).await?;
     root.keep(first);
     if origin == Origin::Generated {
-        notify(&Notice::RootGenerated(&root));
+        notify(&Notice::RootGenerated {
+            dir: first,
+            root: &root,
+        });
     }
     if let Some(bootstrap) = &founding.bootstrap {
         let bootstrap = cairn_declarations::bootstrap::Bootstrap::read(bootstrap)?;

@@ -27,6 +27,10 @@ pub struct NewUser {
     // The first servers refuse the field, and always replace the keys.
     #[serde(default = "replaces_keys", skip_serializing_if = "Clone::clone")]
     pub replace_keys: bool,
+    /// Whether the ID may be that of a removed account. The account then has its buckets, users and roles again, and the
+    /// keys of its users work again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reopen: bool,
 }
 
 fn replaces_keys() -> bool {

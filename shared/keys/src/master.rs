@@ -17,6 +17,8 @@ pub const CHECK_LEN: usize = 16;
 /// The value that the metadata stores to recognise the master key. It does not reveal the key.
 pub type CheckValue = [u8; CHECK_LEN];
 
+/// The length of the fingerprint of a pair of keys in bytes.
+const FINGERPRINT_LEN: usize = 8;
 /// The longest text that can contain a key. Longer texts are refused without reading them.
 const TEXT_LEN_MAX: usize = 4_096;
 
@@ -129,6 +131,15 @@ impl MasterKey {
     #[must_use]
     pub fn is_proven(&self, node_key: &[u8], proof: &[u8]) -> bool {
         self.proof_for(node_key).as_slice().ct_eq(proof).into()
+    }
+
+    /// Recognises a pair of an access key and a secret key. Without the master key, guesses cannot be tested against it.
+    #[must_use]
+    pub fn fingerprint(&self, access_key: &str, secret_key: &str) -> String {
+        let own = Zeroizing::new(hmac_sha256(self.as_bytes(), b"cairn key fingerprints 1"));
+        let bound = Zeroizing::new(hmac_sha256(own.as_slice(), access_key.as_bytes()));
+        let mac = hmac_sha256(bound.as_slice(), secret_key.as_bytes());
+        hex::encode(mac.get(..FINGERPRINT_LEN).unwrap_or_default())
     }
 
     /// The key that encrypts the secret keys of users. Every purpose has a key of its own.

@@ -677,6 +677,8 @@ pub const SUCCESSORS_PER_ENTRY: usize = 64;
 
 /// Minimum and maximum length of an access key.
 pub const ACCESS_KEY_LEN: (usize, usize) = (3, 128);
+/// Maximum number of former keys that an account remembers, so that outdated settings do not make them valid again.
+pub const KEY_HISTORY_MAX: usize = 32;
 /// Minimum length of a secret key.
 pub const SECRET_KEY_LEN_MIN: usize = 8;
 /// Maximum length of a secret key.

@@ -41,6 +41,8 @@ pub enum FaultKind {
     SlowPeer,
     /// A move from another store is blocked.
     Import,
+    /// The settings of this process have keys that the cluster ignores.
+    Credentials,
 }
 
 impl FaultKind {
@@ -57,6 +59,7 @@ impl FaultKind {
             Self::Link => "link",
             Self::SlowPeer => "slow-peer",
             Self::Import => "import",
+            Self::Credentials => "credentials",
         }
     }
 }

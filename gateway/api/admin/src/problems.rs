@@ -292,6 +292,7 @@ impl NamedCluster<'_> {
             "ldap" => "LDAP directory unusable",
             "openid" => "Identity provider unusable",
             "import" => "Import incomplete",
+            "credentials" => "Keys without effect",
             _ => "Faulty part",
         };
         let reporter = self
@@ -310,8 +311,14 @@ impl NamedCluster<'_> {
             &sentence(&fault.remedy),
             &metadata,
         ]);
+        // Ignored keys endanger no data and stop no request.
+        let severity = if fault.kind == "credentials" {
+            Warning
+        } else {
+            Critical
+        };
         Some(ProblemKind::FaultyPart.problem(
-            Critical,
+            severity,
             format!("{kind}: {}{reporter}", fault.part),
             text,
         ))

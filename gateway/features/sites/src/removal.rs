@@ -56,6 +56,7 @@ mod tests {
             access_key: "tenant-key".to_owned(),
             secret_key: "correct-horse".to_owned(),
             replace_keys: false,
+            reopen: false,
         };
         service.identities.put_user(user).await.is_ok()
     }

@@ -6,8 +6,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_wire::metadata::{
-    AccessKeyPage, AccountAnswer, AccountRecord, GetAccount, GetUser, ListUsers, ListedAccessKey,
-    User, UsersAnswer,
+    AccessKeyPage, AccountAnswer, AccountRecord, ClosedAccount, GetAccount, GetUser, ListUsers,
+    ListedAccessKey, User, UsersAnswer,
 };
 
 use crate::apply::ApplyError;
@@ -79,18 +79,24 @@ fn complete(
     }))
 }
 
-/// An account, and the records that the query names or a page of one kind. A closed account is answered like one that
-/// does not exist.
+/// An account, and the records that the query names or a page of one kind. A closed account does not exist,
+/// and shows no records.
 pub(crate) fn account(rows: &Rows<'_>, query: GetAccount) -> Result<AccountAnswer, QueryError> {
     let limit = limits::RECORDS_PER_ANSWER as usize;
     if query.records.len() > limit {
         return Err(QueryError::Malformed("too many records in one query"));
     }
-    let account = rows.get(&AccountKey(query.account.clone()))?;
-    // Without the access key of its root user, an account is closed.
-    let Some(account) = account.filter(|account| !account.access_key.is_empty()) else {
+    let Some(account) = rows.get(&AccountKey(query.account.clone()))? else {
         return Ok(AccountAnswer::default());
     };
+    // Without the access key of its root user, an account is closed.
+    if account.access_key.is_empty() {
+        let extra = account.extra;
+        return Ok(AccountAnswer {
+            closed: Some(ClosedAccount { extra }),
+            ..AccountAnswer::default()
+        });
+    }
     let mut answer = AccountAnswer {
         exists: true,
         revision: account.revision,

@@ -36,6 +36,16 @@ impl From<UserError> for ApiError {
                 );
                 Self::new(StatusCode::CONFLICT, "UserExists", message)
             }
+            UserError::AccountRemoved(id) => {
+                let message = format!(
+                    "An account named {id} was removed, and its buckets, users and roles still exist. Choose another name for a new account. To bring the removed account back, with its buckets and with working keys for all of its users, run `cairn admin user add {} --reopen` (\"reopen\": true).",
+                    cairn_api::shell_word(&id)
+                );
+                Self::new(StatusCode::CONFLICT, "AccountRemoved", message)
+            }
+            UserError::FormerRootKeys => Self::invalid(
+                "root has had these keys before, and replaced keys stay revoked. Choose another secret key, or let `cairn admin user add root --replace-keys` generate the keys",
+            ),
             UserError::Other(error) => error.into(),
         }
     }
@@ -92,6 +102,7 @@ pub(crate) async fn add(
         access_key: user.access_key,
         secret_key: user.secret_key,
         replace_keys: user.replace_keys,
+        reopen: user.reopen,
     };
     let user = identities.put_user(user).await?;
     reply(StatusCode::OK, &message(user))

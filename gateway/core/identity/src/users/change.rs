@@ -3,12 +3,14 @@
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
+use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 
+use super::KeyHistory;
 use crate::{Identities, trail};
 
 /// The id of the root user of the cluster.
@@ -35,6 +37,8 @@ pub struct NewUser {
     pub secret_key: String,
     /// Whether these keys replace other keys of an existing user.
     pub replace_keys: bool,
+    /// Whether the id may be that of a removed account, which then has its buckets and records again.
+    pub reopen: bool,
 }
 
 impl std::fmt::Debug for NewUser {
@@ -72,6 +76,10 @@ pub enum UserError {
     AccessKeyTaken,
     /// The user with this id exists and has other keys, which were not to be replaced.
     HasOtherKeys(String),
+    /// The account with this id was removed, and was not to be reopened.
+    AccountRemoved(String),
+    /// The root user of the cluster has had these keys before.
+    FormerRootKeys,
     /// An error that is not specific to users.
     Other(S3Error),
 }
@@ -144,6 +152,10 @@ impl NewUser {
     }
 }
 
+fn history_of(settings: &[wire::Header]) -> Option<wire::Header> {
+    KeyHistory::read(settings, None).setting()
+}
+
 impl Identities {
     /// Lists the users.
     ///
@@ -158,13 +170,13 @@ impl Identities {
     /// Creates or changes a user.
     ///
     /// # Errors
-    /// `Invalid`, `AccessKeyTaken`, `HasOtherKeys`.
+    /// `Invalid`, `AccessKeyTaken`, `HasOtherKeys`, `AccountRemoved`, `FormerRootKeys`.
     #[boxed]
     pub async fn put_user(&self, new: NewUser) -> Result<UserInfo, UserError> {
         trail::target("account", &new.id);
         new.check()?;
         trail::target("access-key", &new.access_key);
-        let replace_keys = new.replace_keys;
+        let (replace_keys, reopen) = (new.replace_keys, new.reopen);
         let mut user = new.into_row();
         if user.root {
             self.require_cluster().await?;
@@ -179,8 +191,15 @@ impl Identities {
                 name: ROOT_KEY_SOURCE.to_owned(),
                 value: "other".to_owned(),
             }];
+            user.extra
+                .extend(known.as_ref().and_then(|known| history_of(&known.extra)));
         } else if let Some(known) = &known {
             user.extra.clone_from(&known.extra);
+        } else if let Some(closed) = self.closed_account(&user.id).await? {
+            if !reopen {
+                return Err(UserError::AccountRemoved(user.id));
+            }
+            user.extra = Vec::from_iter(history_of(&closed.extra));
         }
         if !replace_keys && let Some(known) = &known {
             if (&known.access_key, &known.secret_key) != (&user.access_key, &user.secret_key) {
@@ -197,6 +216,7 @@ impl Identities {
                 return Ok(user.into());
             }
         }
+        self.record_keys(known.as_ref(), &mut user).await?;
         if known.is_none() && !user.root {
             user.number = cairn_model::account_number(self.entropy.next_u64());
         }
@@ -212,6 +232,44 @@ impl Identities {
             self.users.remove(&known.access_key);
         }
         Ok(user.into())
+    }
+
+    /// Adds a change of keys to the history of `user`, if that is root or has a history. Refuses former keys of root.
+    async fn record_keys(
+        &self,
+        known: Option<&wire::User>,
+        user: &mut wire::User,
+    ) -> Result<(), UserError> {
+        let is_unchanged = known.is_some_and(|known| {
+            (&known.access_key, &known.secret_key) == (&user.access_key, &user.secret_key)
+        });
+        if is_unchanged
+            || (!user.root && history_of(&user.extra).is_none())
+            || self.cluster().await?.feature_level < LEVEL_OF_SEALED_SECRETS
+        {
+            return Ok(());
+        }
+        let mut history = KeyHistory::read(&user.extra, Some(self.read_master_key().await?));
+        if user.root && history.contains(&user.access_key, &user.secret_key) {
+            return Err(UserError::FormerRootKeys);
+        }
+        for keys in known.into_iter().chain([&*user]) {
+            history.add(&keys.access_key, &keys.secret_key);
+        }
+        user.extra
+            .retain(|setting| setting.name != KeyHistory::SETTING);
+        user.extra.extend(history.setting());
+        Ok(())
+    }
+
+    /// Returns what remains of the account with this id, if it was removed.
+    async fn closed_account(&self, id: &str) -> Result<Option<wire::ClosedAccount>, S3Error> {
+        let query = wire::GetAccount {
+            account: id.to_owned(),
+            ..wire::GetAccount::default()
+        };
+        let answer = self.metadata.account(query).await;
+        Ok(answer.map_err(error::of_query)?.closed)
     }
 
     /// Removes the user with this access key.
