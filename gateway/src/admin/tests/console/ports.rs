@@ -62,7 +62,7 @@ async fn the_s3_port_names_the_console_only_to_browsers() {
 async fn stored_pages_are_sandboxed_if_s3_has_the_origin_of_the_console() {
     for (s3_url, expected) in [("https://a.example", true), ("https://s3.a.example", false)] {
         let settings = ConsoleSettings {
-            url: BaseUrl::parse("https://a.example/ui/").ok(),
+            url: Some(BaseUrl::parse_console("https://a.example/ui/").unwrap()),
             s3_url: BaseUrl::parse(s3_url).ok(),
             ..ConsoleSettings::default()
         };
