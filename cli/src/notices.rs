@@ -95,7 +95,7 @@ pub(crate) fn show_development(notice: &Notice<'_>) {
             hold(
                 "for development only: anyone who can connect is root with test/test or minioadmin/minioadmin",
             );
-            exports(address, certificate, "test", "test");
+            exports(address, certificate, Some(("test", "test")));
             become_ready();
         }
         Notice::StoreCreated(_) | Notice::Survival(_) => {}
@@ -282,12 +282,17 @@ fn root_credentials(
             others(address, certificate).iter().for_each(hold);
             if may_show_secrets() {
                 hold(format_args!("\nroot credentials, saved in {file}:"));
-                exports(address, certificate, &root.access_key, &root.secret_key);
+                exports(
+                    address,
+                    certificate,
+                    Some((&root.access_key, &root.secret_key)),
+                );
             } else {
                 hold(format_args!(
                     "root credentials: generated, saved in {file}. To show them: cairn profile {}",
                     store_options(address, certificate, dir)
                 ));
+                exports(address, certificate, None);
             }
         }
     }
@@ -303,13 +308,11 @@ fn others(address: SocketAddr, certificate: Option<&Certificate>) -> Option<Stri
         .then(|| format!("only local clients can connect. For others, use --listen :{port}{tls}"))
 }
 
-/// Prints the variables that connect a client.
-fn exports(
-    address: SocketAddr,
-    certificate: Option<&Certificate>,
-    access_key: &str,
-    secret_key: &str,
-) {
+/// Prints the variables that connect a client. `keys` are the access key and the secret key.
+fn exports(address: SocketAddr, certificate: Option<&Certificate>, keys: Option<(&str, &str)>) {
+    let keys = keys.map_or_else(String::new, |(access_key, secret_key)| {
+        format!("AWS_ACCESS_KEY_ID={access_key} AWS_SECRET_ACCESS_KEY={secret_key} ")
+    });
     let endpoint = certificate
         .and_then(|certificate| named_url(address, certificate))
         .unwrap_or_else(|| endpoint::local(address, certificate.is_some()));
@@ -324,7 +327,7 @@ fn exports(
         _ => String::new(),
     };
     hold(format_args!(
-        "\n  export AWS_ACCESS_KEY_ID={access_key} AWS_SECRET_ACCESS_KEY={secret_key} AWS_DEFAULT_REGION=us-east-1 AWS_REGION=us-east-1{trust}\
+        "\n  export {keys}AWS_DEFAULT_REGION=us-east-1 AWS_REGION=us-east-1{trust}\
          \n  export AWS_ENDPOINT_URL={endpoint} CAIRN_ENDPOINT={endpoint}\n"
     ));
 }
