@@ -253,15 +253,18 @@ pub(crate) struct ServeArgs {
     /// Clients do not treat crc64nvme ETags as MD5 checksums
     #[arg(long, value_name = "KIND", default_value = "md5", env = "CAIRN_ETAG", value_parser = Setting(parse::etag))]
     pub(crate) etag: EtagKind,
-    /// Encrypt new objects with SSE-S3 unless the request or the bucket specifies an encryption method. Set this on
-    /// every gateway of a cluster
+    /// Encrypt new objects with SSE-S3 unless the request or the bucket specifies an encryption method. The store keeps
+    /// this setting for all its servers, gateways and sites, until a start with --encrypt=false
     #[arg(
         long,
         env = "CAIRN_ENCRYPT",
-        action = ArgAction::SetTrue,
+        value_name = "BOOLEAN",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
         value_parser = Setting(typed::switch)
     )]
-    pub(crate) encrypt: bool,
+    pub(crate) encrypt: Option<bool>,
     /// Accept customer-provided keys (SSE-C) over plain HTTP. Use this only on a trusted network
     #[arg(
         long,

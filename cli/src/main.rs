@@ -45,6 +45,7 @@ use std::time::Duration;
 
 use args::{Command, DevCommand};
 use cairn_host::Fatal;
+use cairn_node::settings::StorageNodeSettings;
 use cairn_node::{from_minio, gateway, server, storage_node, witness};
 
 fn main() -> ExitCode {
@@ -57,12 +58,15 @@ fn main() -> ExitCode {
     if matches!(args.command, Command::Server(_)) {
         minio::warn_of_unread();
     }
+    if let Command::Server(_) | Command::StorageNode(_) | Command::Gateway(_) = args.command {
+        variables::report_ignored();
+    }
     open_files::raise();
     let outcome = match args.command {
         Command::Server(arguments) => run_server(*arguments),
         Command::StorageNode(arguments) => directories::check(&arguments.dirs)
             .and_then(|()| arguments.settings())
-            .and_then(|settings| block_on(storage_node::run(settings))),
+            .and_then(run_storage_node),
         Command::Gateway(arguments) => directories::check(std::slice::from_ref(&arguments.dir))
             .and_then(|()| {
                 let ldap = arguments.serve.ldap.clone();
@@ -120,6 +124,9 @@ fn run_server(arguments: args::ServerArgs) -> Result<(), Fatal> {
     let ldap = arguments.serve.ldap.clone();
     let is_from_minio = arguments.from_minio;
     let mut settings = arguments.settings();
+    if settings.machine.join.token.is_none() {
+        variables::refuse_ignored_at_first_start(&settings.dirs)?;
+    }
     minio::add_identity(&mut settings.serve, ldap)?;
     if is_from_minio {
         from_minio::open(&mut settings)?;
@@ -127,6 +134,13 @@ fn run_server(arguments: args::ServerArgs) -> Result<(), Fatal> {
         from_minio::without_option(&mut settings)?;
     }
     block_on(server::run(settings))
+}
+
+fn run_storage_node(settings: StorageNodeSettings) -> Result<(), Fatal> {
+    if settings.join.token.is_none() {
+        variables::refuse_ignored_at_first_start(&settings.dirs)?;
+    }
+    block_on(storage_node::run(settings))
 }
 
 /// Prepares the outputs of the process, and ties it to a parent that asks for that.

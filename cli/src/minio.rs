@@ -4,6 +4,7 @@
 
 mod ldap;
 mod openid;
+mod protective;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -35,6 +36,8 @@ const OPTIONS: [(&str, &str); 4] = [
 
 /// The variable with the public URL of the console.
 const BROWSER_URL: &str = "MINIO_BROWSER_REDIRECT_URL";
+/// The variable that stands for `--encrypt`. Its value `off` is MinIO's default, and switches nothing off.
+const AUTO_ENCRYPTION: &str = "MINIO_KMS_AUTO_ENCRYPTION";
 /// The variable with the data directories.
 const VOLUMES: &str = "MINIO_VOLUMES";
 /// The directories that one pattern may stand for.
@@ -76,6 +79,9 @@ impl Invocation {
             return Ok(());
         };
         if reads_variables()? {
+            if is_on(AUTO_ENCRYPTION)? {
+                server.serve.encrypt.get_or_insert(true);
+            }
             if server.dirs.is_empty() {
                 let volumes = text::setting(VOLUMES)?.unwrap_or_default();
                 server.dirs = volumes.split_whitespace().map(PathBuf::from).collect();
@@ -132,14 +138,27 @@ fn usual_certificates() -> Option<PathBuf> {
     dir.join("public.crt").exists().then_some(dir)
 }
 
+fn is_on(switch: &str) -> Result<bool, Fatal> {
+    let value = text::variable(switch)?.unwrap_or_default();
+    typed::switch(&value).map_err(|why| Fatal::new(switch, why))
+}
+
 fn reads_variables() -> Result<bool, Fatal> {
-    let value = text::variable(SWITCH)?.unwrap_or_default();
-    typed::switch(&value).map_err(|why| Fatal::new(SWITCH, why))
+    is_on(SWITCH)
 }
 
 fn reads_identity() -> Result<bool, Fatal> {
-    let value = text::variable(IDENTITY_SWITCH)?.unwrap_or_default();
-    typed::switch(&value).map_err(|why| Fatal::new(IDENTITY_SWITCH, why))
+    is_on(IDENTITY_SWITCH)
+}
+
+/// Returns what the operator can do, if the variable is a protective one of MinIO that a server ignores.
+pub(crate) fn remedy_if_ignored(name: &str, value: &str) -> Option<&'static str> {
+    if matches!(reads_variables(), Ok(true)) {
+        return protective::remedy(name, value);
+    }
+    // Outside of the image, the variables may belong to a MinIO on the same machine, so only the clearest wish counts.
+    (name == AUTO_ENCRYPTION && typed::switch(value) == Ok(true))
+        .then_some("Replace the variable with CAIRN_ENCRYPT=true")
 }
 
 /// Adds the LDAP directory, and the identity providers and the console's URL in the variables of MinIO, to the settings of a
@@ -199,6 +218,7 @@ pub(crate) fn warn_of_unread() {
         if value.is_empty()
             || name == VOLUMES
             || name == BROWSER_URL
+            || name == AUTO_ENCRYPTION
             || KEYS.contains(&rest.trim_end_matches("_FILE"))
             || crate::variables::is_service_link(&name)
         {

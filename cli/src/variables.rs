@@ -1,11 +1,21 @@
-//! Warns of environment variables that look like settings and have no effect.
+//! Finds environment variables that look like settings and have no effect.
+//!
+//! Most cause a warning. A variable that should protect data stops the start that would create a store. An existing
+//! store must still start, so its status reports the variable.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
-use cairn_host::text;
+use cairn_dirs::dir_probe;
+use cairn_dirs::identity::{new_store, node_dir};
+use cairn_dirs::world::IGNORED_VARIABLES;
+use cairn_host::{Fatal, text};
+use cairn_world::{Fault, FaultKind, FaultSource as _};
 use clap::CommandFactory as _;
 
 use crate::args::Args;
+use crate::minio;
 
 /// The variables that no option has: those of the log and the clock, and secrets, which other users would see on a command line.
 const WITHOUT_OPTION: [&str; 23] = [
@@ -62,6 +72,90 @@ const OF_MINIO: [(&str, &str); 2] = [
     ("CAIRN_ROOT_USER", "CAIRN_ROOT_ACCESS_KEY"),
     ("CAIRN_ROOT_PASSWORD", "CAIRN_ROOT_SECRET_KEY"),
 ];
+
+/// Parts of the names of settings that protect data or restrict access. Other unknown names may belong to the operator's
+/// own scripts, such as `CAIRN_VERSION` in a Compose file.
+const PROTECTIVE: [&str; 19] = [
+    "_AUDIT",
+    "_CLUSTER_SECRET",
+    "_CODING",
+    "_ENCRYPT",
+    "_KMS",
+    "_LDAP",
+    "_LISTEN",
+    "_MASTER_KEY",
+    "_METADATA_COPIES",
+    "_METRICS_TOKEN",
+    "_NO_NEW_STORE",
+    "_NO_SIGNATURE",
+    "_OUTBOUND_PROXY",
+    "_ROOT_ACCESS",
+    "_ROOT_SECRET",
+    "_SSE",
+    "_SSL",
+    "_TLS",
+    "_VAULT",
+];
+
+/// Makes the status report each protective variable that this process ignores.
+pub(crate) fn report_ignored() {
+    let known = LazyCell::new(known);
+    let mut faults = Vec::new();
+    for (name, value) in std::env::vars_os() {
+        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+        let remedy = if text::is_blank(&value) {
+            None
+        } else if name.starts_with("CAIRN_") {
+            remedy_if_ignored(&name, &known)
+        } else {
+            minio::remedy_if_ignored(&name, &value).map(str::to_owned)
+        };
+        faults.extend(remedy.map(|remedy| {
+            Fault {
+                kind: FaultKind::Variable,
+                part: name.into_owned(),
+                problem:
+                    "the variable has no effect, so the store lacks the protection that it asks for"
+                        .to_owned(),
+                remedy,
+            }
+        }));
+    }
+    IGNORED_VARIABLES.set(faults);
+}
+
+/// Refuses to create a store in `dirs` while a protective variable is ignored. [`report_ignored`] must come first.
+pub(crate) fn refuse_ignored_at_first_start(dirs: &[PathBuf]) -> Result<(), Fatal> {
+    let Some(fault) = IGNORED_VARIABLES.faults().into_iter().next() else {
+        return Ok(());
+    };
+    let is_new = |dir: &PathBuf| {
+        let dir = dir.clone();
+        let probe = move || {
+            new_store::lacks_identity(&new_store::store_dir(&dir)) && !node_dir::is_node_dir(&dir)
+        };
+        dir_probe::unless_hung(probe) == Some(true)
+    };
+    if !dirs.iter().all(is_new) {
+        return Ok(());
+    }
+    let why = format!(
+        "the variable has no effect, so the new store would lack the protection that it asks for. {}",
+        fault.remedy
+    );
+    Err(Fatal::new(fault.part, why))
+}
+
+/// Returns what the operator can do, if `name` is a mistake for a protective setting.
+fn remedy_if_ignored(name: &str, known: &BTreeSet<String>) -> Option<String> {
+    let is_protective = |name: &str| PROTECTIVE.iter().any(|part| name.contains(part));
+    match mistake(name, known)? {
+        Some(meant) if is_protective(meant) => Some(format!("Rename the variable to {meant}")),
+        _ => is_protective(name).then(|| {
+            "Remove the variable, and look up the setting with `cairn server --help`".to_owned()
+        }),
+    }
+}
 
 /// Logs a warning for each variable that is probably a mistake.
 pub(crate) fn warn_of_unknown() {
@@ -129,6 +223,52 @@ pub(crate) fn is_service_link(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_mistakes_for_protective_settings_stop_a_first_start() {
+        let known = known();
+        let remedy = |name: &str| remedy_if_ignored(name, &known);
+        assert_eq!(
+            remedy("CAIRN_ENCRYPTION").unwrap(),
+            "Rename the variable to CAIRN_ENCRYPT"
+        );
+        for name in [
+            "CAIRN_ENCRPYT",
+            "CAIRN_AUTO_ENCRYPTION",
+            "CAIRN_MASTERKEY_FILE",
+            "CAIRN_TLS_CERTIFICATE",
+            "CAIRN_ROOT_PASSWORD",
+            "CAIRN_LISTN",
+            "CAIRN_NO_NEWSTORE",
+        ] {
+            assert!(remedy(name).is_some(), "{name}");
+        }
+        for name in [
+            "CAIRN_ENCRYPT",
+            "CAIRN_SECRET_KEY",
+            "CAIRN_VERSION",
+            "CAIRN_URL",
+            "CAIRN_BUCKET",
+            "CAIRN_HOST",
+            "CAIRN_PORT",
+            "CAIRN_PORT_9000_TCP",
+            "CAIRN_HEADLESS_SERVICE_HOST",
+            "CAIRN_TLS_SERVICE_PORT_HTTPS",
+            "CAIRN_VAULT_PORT_8200_TCP_ADDR",
+            "CAIRN_S3_1",
+            "CAIRN_ARCHIVE",
+            "CAIRN_FILTER",
+            "CAIRN_PICTURES",
+            "CAIRN_SITES_SEED",
+            "CAIRN_SUBJECT",
+            "CAIRN_SWEEP",
+            "CAIRN_TEST_BUCKET",
+            "CAIRN_TEST_QUOTA",
+            "CAIRN_TEST_RERUN",
+        ] {
+            assert_eq!(remedy(name), None, "{name}");
+        }
+    }
 
     #[test]
     fn mistyped_variables_are_named_with_the_right_one() {

@@ -68,6 +68,7 @@ impl Gateway {
                 .stopped_by(self.finish_access_logs()),
             BackgroundTask::new(Start::AtOnce, self.keep_audit_log()),
             BackgroundTask::new(Start::AtOnce, self.keep_vault()),
+            BackgroundTask::new(Start::AtOnce, service.keep_encrypt_option()),
             BackgroundTask::new(Start::AtOnce, self.watch_status()),
             BackgroundTask::new(Start::AtOnce, self.watch_usage()),
             BackgroundTask::new(Start::AtOnce, health::keep_checking(inner)),

@@ -242,10 +242,6 @@ fn exchange(settings: &Settings, service: &Arc<Service>) -> Exchange {
     Exchange::new(Arc::clone(service), settings.name.clone())
         .with_option("--region", [settings.region.as_str()])
         .with_option("--etag", [etags])
-        .with_option(
-            cairn_service::heard_sites::ENCRYPT_OPTION,
-            settings.encrypts.then_some("set"),
-        )
         .with_option("--vault-url", settings.vault.is_some().then_some("set"))
         .with_option("--ldap-url", settings.ldap.is_some().then_some("set"))
         .with_option("--website-domain", has_websites.then_some("set"))

@@ -36,8 +36,8 @@ pub struct Settings {
     pub signature_v2: bool,
     /// What the ETags of new objects are made of.
     pub etags: EtagKind,
-    /// Whether objects are encrypted (SSE-S3) unless the request or the bucket says how.
-    pub encrypts: bool,
+    /// Switches the store's default encryption (SSE-S3) on or off. `None` keeps the stored setting.
+    pub encrypts: Option<bool>,
     /// Whether clients may send keys for objects (SSE-C) over unencrypted connections.
     pub customer_keys_over_http: bool,
     /// The connection to HashiCorp Vault or OpenBao, which can have KMS keys.
@@ -85,7 +85,7 @@ impl Default for Settings {
             leave: Duration::ZERO,
             signature_v2: true,
             etags: EtagKind::Md5,
-            encrypts: false,
+            encrypts: None,
             customer_keys_over_http: false,
             vault: None,
             identity_provider: None,

@@ -175,6 +175,11 @@ const GROUPS: [Group; 6] = [
             ),
             ("MINIO_DEFAULT_BUCKETS", "Sets `--buckets`."),
             ("MINIO_DOMAIN", "Sets `--domain`."),
+            ("MINIO_KMS_AUTO_ENCRYPTION", "If `on`, sets `--encrypt`."),
+            (
+                "MINIO_KMS_SECRET_KEY MINIO_KMS_KES_ENDPOINT MINIO_KMS_SERVER MINIO_POLICY_PLUGIN_URL MINIO_POLICY_OPA_URL MINIO_AUDIT_WEBHOOK_ENDPOINT MINIO_AUDIT_KAFKA_BROKERS MINIO_API_ROOT_ACCESS",
+                "Not supported. They protect data, so they stop a first start, and the status of an existing store reports them.",
+            ),
             (
                 "MINIO_API_CORS_ALLOW_ORIGIN",
                 "The default CORS origins of a takeover. `--from-minio` reads it at the first start, also without `CAIRN_MINIO_VARIABLES`.",

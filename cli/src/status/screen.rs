@@ -143,6 +143,9 @@ impl Screen {
                 }
             }
         }
+        if cluster.encrypts {
+            self.field("Objects", "encrypted by default");
+        }
         if let Some(work) = cluster.repair.as_ref().and_then(parts::work_left) {
             self.field("Repair", &work);
         }

@@ -165,7 +165,7 @@ impl<'a> ObjectUpload<'a> {
                 self.replaced = Replaced::Unknown;
                 self.run.progress.explain(
                     self.object,
-                    "you may not read it or see that it is absent, so it is written without a comparison, and encrypted only if an option or its bucket says so",
+                    "you may not read it or see that it is absent, so it is written without a comparison, and does not keep an old object's KMS key",
                 );
             }
             OldObject::Found(old) => {

@@ -313,12 +313,11 @@ pub(super) async fn fork(cell: &Cell<'_>) -> Outcome {
         Ok(value(&job)["name"].as_str().unwrap().to_owned())
     };
     let outcome = run(cell, submit).await;
+    // The Deny statements that the fork inherits would apply to this check too.
+    let (site, policy) = (&cell.store.site, format!("/{bucket}?policy"));
+    site.call_as("root", Method::DELETE, &policy, &[], "").await;
     let target = format!("/{bucket}/{}", cell.source());
-    let copy = cell
-        .store
-        .site
-        .call_as("root", Method::GET, &target, &[], "")
-        .await;
+    let copy = site.call_as("root", Method::GET, &target, &[], "").await;
     shows(&copy, CONTENT).or(outcome.and(Err(Stop::Hidden)))
 }
 

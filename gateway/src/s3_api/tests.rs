@@ -16,6 +16,7 @@ mod etags;
 mod forms;
 mod get_part;
 mod inventories;
+mod kept_encryption;
 mod known_attacks;
 mod lifecycle;
 mod listing;

@@ -348,6 +348,7 @@ fn carry_out(
         Command::StagePage(command) => manifests::stage(txn, context, command),
         Command::ReleasePage(command) => manifests::release_page(txn, &command),
         Command::CreateUpload(command) => uploads::create(txn, context, command),
+        Command::EncryptUpload(command) => uploads::encrypt(txn, command),
         Command::PutPart(command) => uploads::put_part(txn, context, command),
         Command::CompleteUpload(command) => uploads::complete(txn, context, command),
         Command::AbortUpload(command) => uploads::abort(txn, &command),

@@ -358,6 +358,8 @@ fn named_bucket(rows: &Rows<'_>, query: GetBucket) -> Result<BucketsAnswer, Appl
         }
     }
     answer.buckets.push(bucket);
+    answer.store_encrypts = cluster::encrypts(rows)?;
+    answer.store_has_keys = encryption_keys::exist(rows)?;
     Ok(answer)
 }
 

@@ -189,8 +189,8 @@ mod tests {
             };
             let found = wire::BucketsAnswer {
                 buckets: vec![wire::Bucket::default()],
-                truncated: false,
                 settings: created.settings,
+                ..Default::default()
             };
             for later in all {
                 assert_eq!(

@@ -1,13 +1,16 @@
 //! The clock, the randomness and the health board that all parts of a process share.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use cairn_host::descriptors::DESCRIPTORS;
 use cairn_rpc::quic::TransportLimits;
 use cairn_world::real::{OsEntropy, RealClock};
-use cairn_world::{Clock, Entropy, HealthBoard, IdleClock};
+use cairn_world::{CheckedFaults, Clock, Entropy, HealthBoard, IdleClock};
 
 use crate::budget::ProcessBudget;
+
+/// The protective variables that this process ignores. The command line finds them before a role starts.
+pub static IGNORED_VARIABLES: LazyLock<Arc<CheckedFaults>> = LazyLock::new(Arc::default);
 
 /// The clock, the randomness and the health of a process.
 #[derive(Clone, Debug)]
@@ -27,6 +30,7 @@ impl World {
     pub fn real() -> Self {
         let health = Arc::<HealthBoard>::default();
         health.watch(&*DESCRIPTORS);
+        health.watch(&*IGNORED_VARIABLES);
         if let Ok(meter) = cairn_world::real::ProcessMeter::start() {
             health.meter.get_or_init(|| meter);
         }

@@ -40,6 +40,9 @@ pub struct Cluster {
     /// Whether the store was restored from a complete backup, and waits for its release.
     #[serde(default)]
     pub restore_unreleased: bool,
+    /// Whether the store encrypts all new objects, as `--encrypt` has set.
+    #[serde(default)]
+    pub encrypts: bool,
     /// What waits because of the clock, and the remedy.
     pub clock_notice: Option<String>,
     /// The faulty parts that the running processes report, for as long as the cause lasts.

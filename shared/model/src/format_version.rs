@@ -36,6 +36,7 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// an unchanged source and writes a state of versioning, and backup targets have retention, damage records and takeovers.
 /// Level 27: imported versions keep the time that their source reports, and no import writes over a client's version.
 /// Level 28: the store remembers that it encrypts, which keys were revoked, and that its master key has a copy.
+/// An upload without parts can be encrypted, and a write can require that it replaces no encrypted object.
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.

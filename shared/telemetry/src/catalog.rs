@@ -126,7 +126,7 @@ catalog! {
             "Time since the metadata service last heard from the node.";
         FAULT: Gauge "cairn_fault" ["node", "address", "kind", "part"]
             "1 while a process reports a faulty part, and absent otherwise. `kind` is `shard-disk`, `metadata-disk`, `link`, `slow-peer`, \
-            `clock`, `resource`, `ldap`, `openid`, `import` or `credentials`, and `part` is the directory, the peer or the resource. While the \
+            `clock`, `resource`, `variable`, `ldap`, `openid`, `import` or `credentials`, and `part` is the directory, the peer or the resource. While the \
             metadata is unavailable, a gateway shows only the faults of its own process.";
         NODE_CLOCK_OFFSET_MILLISECONDS: Gauge "cairn_node_clock_offset_milliseconds" ["node", "address"]
             "How far the node's system clock is ahead of the voters' time. Negative if it is behind.";

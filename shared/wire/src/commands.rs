@@ -210,6 +210,7 @@ commands! {
     PutObjectAcl         5     Rows(acl)            Gateway Bucket  Wanted     [origin]
     RecordKeyUse         5     Rows                 Gateway Cluster Background []
     CreateUpload         0     Rows                 Gateway Bucket  Right      []
+    EncryptUpload        28    Rows                 Gateway Bucket  Right      []
     PutPart              0     Contents(part)       Gateway Bucket  Right      []
     CompleteUpload       0     Deletes              Gateway Bucket  Right      [origin]
     AbortUpload          0     Deletes              Gateway Bucket  Background []

@@ -27,6 +27,8 @@ pub enum FaultKind {
     Clock,
     /// Something that the process needs is exhausted, such as file descriptors.
     Resource,
+    /// The process ignores a variable that should protect data.
+    Variable,
     /// The LDAP directory cannot be used.
     Ldap,
     /// An OpenID provider cannot be used.
@@ -52,6 +54,7 @@ impl FaultKind {
         match self {
             Self::Clock => "clock",
             Self::Resource => "resource",
+            Self::Variable => "variable",
             Self::Ldap => "ldap",
             Self::OpenId => "openid",
             Self::MetadataDisk => "metadata-disk",

@@ -119,6 +119,10 @@ impl MoveOrder<'_> {
     fn would_replace(&self, from: &ObjectName, to: &ObjectName) -> Result<Option<bool>> {
         match self.exists(to)? {
             Some(true) if !self.overwrites => Err(TransferError::new(NAME_TAKEN, "")),
+            Some(true) if self.would_lose_encryption(from, to)? => Err(TransferError::new(
+                format!("it is not encrypted, so it does not replace the encrypted object {to}"),
+                "copy it with `cairn cp`",
+            )),
             Some(true) => match self.why_unreadable(from)? {
                 Some(why) => Err(TransferError::new(
                     format!("it cannot be read, so it does not replace {to}"),
@@ -128,6 +132,21 @@ impl MoveOrder<'_> {
             },
             known => Ok(known),
         }
+    }
+
+    /// Returns whether only the object that is replaced is encrypted, as far as the user may know.
+    fn would_lose_encryption(&self, from: &ObjectName, to: &ObjectName) -> Result<bool> {
+        let head = |object: &ObjectName| {
+            self.store
+                .send("HEAD", &object.path(), &HeaderList::new(), &[])
+        };
+        // An object with SSE-C answers a request without its key with 400.
+        let replaced = head(to)?;
+        if replaced.status != 400 && !replaced.headers.contains_key(ENCRYPTION) {
+            return Ok(false);
+        }
+        let source = head(from)?;
+        Ok(source.status == 200 && !source.headers.contains_key(ENCRYPTION))
     }
 
     /// Returns what keeps everybody from reading an object, as far as the user may know.

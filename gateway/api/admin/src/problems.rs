@@ -289,6 +289,7 @@ impl NamedCluster<'_> {
             "slow-peer" => "Slow machine",
             "clock" => "Wrong clock",
             "resource" => "Exhausted resource",
+            "variable" => "Ignored variable",
             "ldap" => "LDAP directory unusable",
             "openid" => "Identity provider unusable",
             "import" => "Import incomplete",

@@ -51,7 +51,7 @@ impl FaultInfo {
             Some(member) => format!("{}: ", member.address),
         };
         let subject = match fault.kind.as_str() {
-            "clock" | "resource" | "ldap" => fault.part.clone(),
+            "clock" | "resource" | "variable" | "ldap" => fault.part.clone(),
             "link" if member.is_some_and(has_address) => "incoming calls".to_owned(),
             "link" if members.iter().any(has_address) => format!("link to {}", fault.part),
             // An address that is not committed yet can be that of the process or of a peer.

@@ -33,6 +33,8 @@ pub struct ClusterInfo {
     pub frozen_since: Option<u32>,
     /// Whether the store was restored from a complete backup, and waits for `cairn backup release`.
     pub is_unreleased: bool,
+    /// Whether the store encrypts all new objects.
+    pub encrypts: bool,
     /// What waits because of the clock, and what the operator can do.
     pub clock_notice: Option<String>,
     /// The faulty parts that the running processes report.
@@ -217,6 +219,7 @@ impl ClusterInfo {
             moving: cluster.moves.len(),
             frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
             is_unreleased: cluster.is_unreleased,
+            encrypts: cluster.safeguards.as_ref().is_some_and(|set| set.encrypts),
             clock_notice: ClockInfo::new(cluster, status).notice,
             faults: FaultInfo::all(cluster, status),
             audit: status.mark.as_ref().map(AuditInfo::new),

@@ -113,6 +113,8 @@ pub struct View {
     pub own_classes: Vec<String>,
     /// Whether clients may send keys for objects (SSE-C) over unencrypted connections.
     pub customer_keys_over_http: bool,
+    /// Whether the store encrypts all new objects.
+    pub encrypts: bool,
     /// Whether users need the permission of their own account to assume roles of other accounts.
     pub roles_need_consent: bool,
     /// The generation since which deletion is frozen, or 0 if it is not.
@@ -180,6 +182,7 @@ impl View {
             own_classes: own_classes(&answer.extra, &answer.classes),
             customer_keys_over_http: setting(&answer.extra, "defaults.sse_over_http")
                 == Some("true"),
+            encrypts: answer.safeguards.is_some_and(|set| set.encrypts),
             roles_need_consent: setting(&answer.extra, "defaults.roles_need_consent")
                 == Some("true"),
             frozen_since: answer.frozen_since,

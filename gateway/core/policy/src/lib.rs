@@ -22,6 +22,7 @@
 //!   actions::operator  OperatorAction: the administration of the cluster, which no wildcard grants
 //!   simulation         which statements apply to a request, for tests of policies
 //!   access_level       AccessLevel: the actions of "read" and of "read and write"
+//!   denials            the Deny statements of a bucket policy, renamed for another bucket
 //!   minio              policies of MinIO, converted
 //!
 //!   statements         the statements of a policy, found by the action of a request
@@ -41,6 +42,7 @@ mod caller;
 mod claims;
 mod conditions;
 mod delegation;
+mod denials;
 mod document;
 mod effect;
 mod evaluate;
@@ -75,6 +77,7 @@ pub use caller::{Caller, Identity, Member};
 pub use claims::{JWT, KEPT_CLAIMS, LDAP, UnknownClaims};
 pub use conditions::AddressRange;
 pub use delegation::{CopiedUser, Delegation, PrincipalNames, ServiceAccount};
+pub use denials::denials_for;
 pub use document::Policy;
 pub use evaluate::{Acls, Decision, Policies, evaluate};
 pub use fault::Fault;

@@ -155,7 +155,7 @@ impl TestGateway {
             memory: RequestMemory::default(),
             // A paused runtime would let time pass while it waits for a thread.
             hashing: Hashing::default(),
-            encrypts: false,
+            encrypts: None,
             vault: None,
         };
         Self {

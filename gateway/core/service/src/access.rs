@@ -42,6 +42,7 @@ use cairn_policy::{Account, Policy};
 use cairn_wire::metadata as wire;
 
 use crate::Service;
+use crate::buckets::inheritance;
 use crate::settings::BucketSettings;
 
 pub use self::bucket_action::BucketAction;
@@ -68,6 +69,9 @@ pub enum Entry {
     Other,
     /// An import. Conditions see the object that will exist.
     Import(BucketPolicyUse),
+    /// The job that fills a fork, to which the fork's inherited policy does not apply. Conditions see the object that will
+    /// exist.
+    Fork,
     /// Work of the store itself, to which no policy applies.
     Store,
 }
@@ -171,9 +175,25 @@ impl BucketAccess {
     /// Returns the request of the same caller, through the same entry point, for a bucket.
     pub(crate) fn request_for<'a>(&'a self, bucket: &'a BucketName) -> BucketRequest<'a> {
         BucketRequest {
-            entry: self.entry,
+            entry: match self.entry {
+                // The policy of the source applies to a fork's reads.
+                Entry::Fork => Entry::Other,
+                entry => entry,
+            },
             ..BucketRequest::new(self.origin(), bucket)
         }
+    }
+
+    /// Returns the access for copies of a snapshot's objects to the same keys of this bucket, which replace nothing.
+    ///
+    /// If this bucket is a fork of that snapshot, its inherited Deny statements do not apply to these copies, because the
+    /// objects exist in the source in spite of the statements. A change of the policy ends the exemption.
+    #[must_use]
+    pub fn for_copies_of(mut self, snapshot: &str) -> Self {
+        if inheritance::has_policy_of_fork(self.settings(), snapshot) {
+            self.entry = Entry::Fork;
+        }
+        self
     }
 
     pub(crate) fn is_import(&self) -> bool {
@@ -182,7 +202,7 @@ impl BucketAccess {
 
     /// Returns the bucket policy, if it applies to the caller.
     fn bucket_policy(&self) -> Option<&Policy> {
-        if self.entry == Entry::Import(BucketPolicyUse::Ignored) {
+        if let Entry::Import(BucketPolicyUse::Ignored) | Entry::Fork = self.entry {
             return None;
         }
         self.settings().policy.as_ref()
@@ -192,7 +212,7 @@ impl BucketAccess {
     pub(crate) fn is_plain_s3(&self) -> bool {
         match self.entry {
             Entry::S3 | Entry::Replication => true,
-            Entry::Other | Entry::Import(_) | Entry::Store => false,
+            Entry::Other | Entry::Import(_) | Entry::Fork | Entry::Store => false,
         }
     }
 

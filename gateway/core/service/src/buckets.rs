@@ -5,6 +5,7 @@ mod create;
 mod declaration;
 mod delete;
 mod find;
+pub(crate) mod inheritance;
 mod list;
 mod location;
 pub(crate) mod ownership;
@@ -14,6 +15,7 @@ mod versioning;
 
 pub use create::{CreateBucket, plain_bucket};
 pub use declaration::{BucketDeclaration, DeclaredLock};
+pub use inheritance::SourceBucket;
 pub use list::{BucketPage, ListBuckets, ListedBucket};
 pub use restore::{
     EditMetadata, RestoreBucket, RestoreCursor, RestorePoint, Restored, RestoredPage,

@@ -15,9 +15,11 @@
 //! another service, a [`KeyService`](cairn_data::key_service::KeyService).
 
 mod administration;
+mod inherited;
 mod key_service;
 mod managed_keys;
 mod new_object;
+mod store_default;
 mod stored_object;
 mod update;
 mod wrapping;
@@ -43,6 +45,7 @@ pub use cairn_keys::DataKey;
 pub use cairn_objects::encryption::EncryptionContext;
 
 pub use administration::{KeyChange, KeyError, KeyInfo, KeyStatus};
+pub(crate) use store_default::StoreEncryption;
 pub(crate) use stored_object::{RecoveredKey, copied_etag};
 use wrapping::WrappingKey;
 

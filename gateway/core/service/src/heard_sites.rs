@@ -125,8 +125,9 @@ impl Service {
         &self,
         bucket: &wire::Bucket,
     ) -> Result<bool, S3Error> {
-        if !self.encrypts || bucket.is_local || !self.path.views.has_level(LEVEL_OF_SITES).await? {
-            return Ok(self.encrypts);
+        let encrypts = self.encryption.is_default();
+        if !encrypts || bucket.is_local || !self.path.views.has_level(LEVEL_OF_SITES).await? {
+            return Ok(encrypts);
         }
         let progress = self.path.metadata.site_progress(wire::GetSiteProgress {});
         for peer in progress.await.map_err(error::of_query)?.peers {

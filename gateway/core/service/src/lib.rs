@@ -108,7 +108,7 @@ pub use cairn_cluster as cluster;
 
 use crate::account_shares::Shares;
 use crate::changes::Tail;
-use crate::crypto::KnownKeys;
+use crate::crypto::{KnownKeys, StoreEncryption};
 use crate::old_store::OldStore;
 use crate::settings::KnownSettings;
 use crate::traffic::Traffic;
@@ -146,8 +146,8 @@ pub struct Service {
     keys: KnownKeys,
     /// The service with the KMS keys whose IDs begin with `vault/`.
     vault: Option<Arc<dyn KeyService>>,
-    /// Whether objects are encrypted (SSE-S3) unless the request or the bucket says how.
-    encrypts: bool,
+    /// What is known about the encryption of the whole store.
+    encryption: StoreEncryption,
     /// The cached buckets by name, for [`Service::open_for_write`].
     buckets: Cache<wire::Bucket>,
     /// What the IDs of uploads tell about this site.
@@ -185,8 +185,8 @@ pub struct Parts {
     pub hashing: Hashing,
     /// The memory for the bodies of requests and responses.
     pub memory: RequestMemory,
-    /// Whether objects are encrypted (SSE-S3) unless the request or the bucket says how.
-    pub encrypts: bool,
+    /// Switches the store's default encryption (SSE-S3) on or off. `None` keeps the stored setting.
+    pub encrypts: Option<bool>,
     /// The service with the KMS keys whose IDs begin with `vault/`.
     pub vault: Option<Arc<dyn KeyService>>,
 }
@@ -233,8 +233,8 @@ impl Service {
             logs: accesses::Logs::default(),
             traffic: Traffic::new(registry),
             keys: KnownKeys::default(),
+            encryption: StoreEncryption::new(parts.encrypts, parts.vault.is_some()),
             vault: parts.vault,
-            encrypts: parts.encrypts,
             buckets: Cache::default(),
             upload_mark: Cache::default(),
             settings: KnownSettings::default(),

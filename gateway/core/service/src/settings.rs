@@ -459,7 +459,7 @@ const DECIDE_NOTHING: [Kind; 8] = [
 /// Reads stored settings. If one cannot be read, everything is denied, but the root user can replace
 /// the setting. Missing CORS rules deny enough by themselves, and the others in [`DECIDE_NOTHING`] give access to
 /// nobody.
-fn parse(name: &str, rows: &[wire::BucketSetting]) -> Result<BucketSettings, S3Error> {
+pub(crate) fn parse(name: &str, rows: &[wire::BucketSetting]) -> Result<BucketSettings, S3Error> {
     let note = |error: &dyn std::fmt::Display| {
         tracing::error!(bucket = name, %error, "a setting of a bucket cannot be read: replace or delete it");
     };

@@ -53,3 +53,8 @@ pub(crate) const BACKUP_LOOK_EVERY: Duration = Duration::from_millis(250);
 pub(crate) const BACKUP_PAUSE: Duration = Duration::from_millis(30);
 /// The same for the tables of a checkpoint, which cost less because no row is decoded.
 pub(crate) const CHECKPOINT_PAUSE: Duration = Duration::from_millis(5);
+
+/// How often a process with `--encrypt` checks that the store still has this setting.
+pub(crate) const ENCRYPT_OPTION_CHECK: Duration = Duration::from_secs(10);
+/// The pause after `--encrypt` could not be stored.
+pub(crate) const ENCRYPT_OPTION_RETRY: Duration = Duration::from_secs(1);

@@ -4,9 +4,9 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::Resource;
-use cairn_service::buckets::plain_bucket;
-use cairn_wire::metadata::DeleteBucket;
+use cairn_service::buckets::SourceBucket;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{CreateBucket, DeleteBucket};
 
 use crate::BucketSnapshots;
 
@@ -15,7 +15,8 @@ impl BucketSnapshots<'_> {
     /// empty bucket is deleted, so that the request can be repeated.
     ///
     /// # Errors
-    /// `BucketAlreadyExists`, also for a bucket of the caller, and the errors of `submission`.
+    /// `BucketAlreadyExists`, also for a bucket of the caller, `InvalidRequest` if the Deny statements cannot be copied, and
+    /// the errors of `submission`.
     pub async fn fork<T, E: From<S3Error>>(
         &self,
         name: &str,
@@ -23,7 +24,7 @@ impl BucketSnapshots<'_> {
         submission: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         self.service.snapshot_id(&self.access, name, "").await?;
-        let bucket = self.create_target(to).await?;
+        let bucket = self.create_target(name, to).await?;
         let submitted = submission.await;
         if submitted.is_err() {
             let command = Command::DeleteBucket(DeleteBucket {
@@ -37,19 +38,8 @@ impl BucketSnapshots<'_> {
         submitted
     }
 
-    /// Returns a warning if the bucket has a policy, which a fork does not get.
-    #[must_use]
-    pub fn warning_for_fork(&self, to: &str) -> Option<String> {
-        let from = &self.access.bucket().name;
-        self.access.settings().policy.is_some().then(|| {
-            format!(
-                "The fork {to} does not have the bucket policy of {from}, so users that this policy denies may be able to read the fork. Give {to} a policy of its own."
-            )
-        })
-    }
-
     #[boxed]
-    async fn create_target(&self, to: &BucketName) -> Result<u64, S3Error> {
+    async fn create_target(&self, snapshot: &str, to: &BucketName) -> Result<u64, S3Error> {
         let origin = self.access.origin();
         self.service.identities.check_own(
             origin,
@@ -62,17 +52,19 @@ impl BucketSnapshots<'_> {
         } else {
             &origin.user.id
         };
-        let view = self
-            .service
-            .path
-            .views
-            .get()
-            .await
-            .map_err(error::of_query)?;
-        let mut command = plain_bucket(to, owner, view.blocks_public_access)?;
-        if let Command::CreateBucket(create) = &mut command {
-            create.is_local = self.access.bucket().is_local;
-        }
+        let alias = self.alias(snapshot).to_string();
+        let source = SourceBucket {
+            name: &self.access.bucket().name,
+            settings: self.access.settings(),
+            snapshot: Some(&alias),
+        };
+        let command = Command::CreateBucket(CreateBucket {
+            name: to.as_str().to_owned(),
+            owner: owner.clone(),
+            settings: self.service.inherited_settings(source, to).await?,
+            is_local: self.access.bucket().is_local,
+            ..CreateBucket::default()
+        });
         match self
             .service
             .enter()

@@ -237,7 +237,7 @@ async fn begin_step(
         specification
             .check_destination(service, work.origin, &original, None)
             .await?;
-        match service.recreate_bucket(&to, &original, settings).await {
+        match service.recreate_bucket(&to, &original, &settings).await {
             Err(error) if error.code() == Code::BucketAlreadyExists => {}
             created => created?,
         }

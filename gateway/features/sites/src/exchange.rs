@@ -107,6 +107,9 @@ impl Exchange {
     /// Returns all that should be equal at all sites.
     pub(crate) async fn compared_options(&self) -> Vec<LocalOption> {
         let mut options = self.local_options.clone();
+        if let Ok(encrypts) = self.service.encrypts_by_default().await {
+            options.push(crate::local_options::encryption(encrypts));
+        }
         if let Ok(view) = self.service.path.views.get().await {
             options.extend(crate::local_options::defaults(&view));
         }

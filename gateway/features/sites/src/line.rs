@@ -300,6 +300,12 @@ impl PeerLine {
     }
 
     async fn hear(&self, notes: &SiteNotes) {
+        // The next batch has the notes again.
+        if local_options::encrypts(&notes.options)
+            && let Err(error) = self.service().follow_encrypting_site().await
+        {
+            tracing::debug!(site = self.peer.name, %error, "the encryption of a site cannot be adopted now");
+        }
         let own = self.all.exchange.compared_options().await;
         let options = local_options::differences(&own, &notes.options);
         let mut state = lock(&self.state);

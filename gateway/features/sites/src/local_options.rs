@@ -43,22 +43,24 @@ pub(crate) fn differences(here: &[LocalOption], there: &[LocalOption]) -> Vec<St
     found
 }
 
-/// Warns if only one of two sites encrypts by default, because a site stores received objects as they arrive. An older
-/// release does not tell its options during a join.
+/// Returns the option by which a site tells whether it encrypts by default.
+pub(crate) fn encryption(encrypts: bool) -> LocalOption {
+    LocalOption {
+        name: ENCRYPT_OPTION.to_owned(),
+        value: if encrypts { "set" } else { "" }.to_owned(),
+    }
+}
+
+/// Returns whether the site with these options encrypts by default.
+pub(crate) fn encrypts(options: &[LocalOption]) -> bool {
+    options.contains(&encryption(true))
+}
+
+/// Tells the operator of a join that one of the two sites may bring objects in clear text.
 pub(crate) fn encryption_warning(here: &[LocalOption], there: &[LocalOption]) -> Option<String> {
-    let encrypts = |options: &[LocalOption]| {
-        let option = options.iter().find(|one| one.name == ENCRYPT_OPTION)?;
-        Some(!option.value.is_empty())
-    };
-    let fact = match (encrypts(here)?, encrypts(there)) {
-        (true, Some(false)) => "This site runs with --encrypt, but the other site does not",
-        (true, None) => "This site runs with --encrypt, but the other site may not",
-        (false, Some(true)) => "The other site runs with --encrypt, but this site does not",
-        (true, Some(true)) | (false, Some(false) | None) => return None,
-    };
-    Some(format!(
-        "{fact}. An object that is written without encryption at one site is stored in clear text at all sites. Start every site with --encrypt, and copy the existing objects onto themselves with `--server-side-encryption AES256`."
-    ))
+    (encrypts(here) != encrypts(there)).then(|| {
+        "Only one of the two sites encrypted new objects, so the other site now encrypts too, unless it runs with --encrypt=false. Existing objects stay in clear text until you copy them onto themselves with `aws s3 cp --sse`.".to_owned()
+    })
 }
 
 /// Returns the words that another value lacks.
@@ -81,13 +83,7 @@ mod tests {
 
     #[test]
     fn a_join_warns_unless_both_sites_encrypt_or_neither_does() {
-        let encrypt = |value: &str| {
-            [LocalOption {
-                name: ENCRYPT_OPTION.to_owned(),
-                value: value.to_owned(),
-            }]
-        };
-        let (on, off) = (encrypt("set"), encrypt(""));
+        let (on, off) = ([encryption(true)], [encryption(false)]);
         assert!(encryption_warning(&on, &off).is_some() && encryption_warning(&off, &on).is_some());
         assert!(encryption_warning(&on, &[]).is_some() && encryption_warning(&off, &[]).is_none());
         assert!(encryption_warning(&on, &on).is_none() && encryption_warning(&off, &off).is_none());

@@ -247,6 +247,8 @@ async fn copies_between_all_kinds() {
                 if from == to && from == "KMS" {
                     assert_eq!(got.header("etag"), etag.header("etag"), "{what}");
                 }
+                // The next copy would keep the encryption of this one.
+                site.call(Method::DELETE, "/bucket/copy", "").await;
             }
         }
     }
@@ -439,7 +441,7 @@ async fn a_copy_onto_itself_gives_an_object_the_new_default_of_its_bucket() {
 #[tokio::test]
 async fn a_gateway_can_encrypt_everything() {
     let settings = Settings {
-        encrypts: true,
+        encrypts: Some(true),
         ..Settings::default()
     };
     let site = Site::with_settings(1, 0, settings).with_bucket().await;

@@ -3,7 +3,9 @@
 //!
 //! See <https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-requests.html>
 
-use cairn_model::format_version::{LEVEL_OF_GUARDED_COPIES, LEVEL_OF_VERSIONING_CONDITIONS};
+use cairn_model::format_version::{
+    LEVEL_OF_GUARDED_COPIES, LEVEL_OF_SAFE_DEFAULTS, LEVEL_OF_VERSIONING_CONDITIONS,
+};
 use cairn_wire::metadata::{Bucket, Conditions, Refusal, Versioning};
 
 use super::{Context, Stop, Transaction, refuse, versions};
@@ -42,6 +44,20 @@ pub(super) fn check_versioning(
         && context.cluster()?.has_level(LEVEL_OF_VERSIONING_CONDITIONS)
     {
         return refuse(Refusal::BucketState);
+    }
+    Ok(())
+}
+
+/// Refuses a write in clear text whose gateway did not know that the current object is encrypted.
+pub(super) fn check_unencrypted(
+    context: &Context,
+    current: Option<&ObjectRow>,
+) -> Result<(), Stop> {
+    let attributes = current.and_then(|row| row.attributes.as_ref());
+    if attributes.is_some_and(|attributes| attributes.encryption.is_some())
+        && context.cluster()?.has_level(LEVEL_OF_SAFE_DEFAULTS)
+    {
+        return refuse(Refusal::RowChanged);
     }
     Ok(())
 }

@@ -35,6 +35,9 @@ pub(super) fn put(
     let current = current(txn, command.bucket, &command.key)?;
     let required = command.conditions.as_ref();
     conditions::check(required, current.as_ref())?;
+    if command.if_unencrypted {
+        conditions::check_unencrypted(context, current.as_ref())?;
+    }
     conditions::check_versioning(context, &bucket, required)?;
     conditions::check_copy_basis(
         txn,
@@ -158,7 +161,7 @@ pub(super) fn attributes(
     Ok(Some(attributes))
 }
 
-fn check_key(encryption: &Encryption) -> Result<(), Stop> {
+pub(super) fn check_key(encryption: &Encryption) -> Result<(), Stop> {
     let key = 1..=limits::SEALED_DATA_KEY_LEN_MAX;
     let is_valid = key.contains(&encryption.sealed_key.len())
         && encryption.key.len() <= limits::ENCRYPTION_KEY_ID_LEN_MAX

@@ -12,8 +12,8 @@ use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::{
-    AbortUpload, Bucket, ChangeEvent, CompleteUpload, Content, CreateUpload, PartPages, PutPart,
-    Refusal, Reply,
+    AbortUpload, Bucket, ChangeEvent, CompleteUpload, Content, CreateUpload, EncryptUpload,
+    PartPages, PutPart, Refusal, Reply,
 };
 
 use super::{
@@ -103,6 +103,27 @@ fn require(
         Some(row) => Ok((key, row)),
         None => refuse(Refusal::NoSuchUpload),
     }
+}
+
+/// Gives an upload a key. All parts are encrypted with the key of their upload, so the first part ends this possibility.
+pub(super) fn encrypt(txn: &mut Transaction<'_>, command: EncryptUpload) -> Result<Reply, Stop> {
+    buckets::require(txn, command.bucket)?;
+    let (key, mut upload) = require(txn, command.bucket, &command.key, &command.upload)?;
+    let Some(encryption) = command.encryption else {
+        return malformed("no encryption");
+    };
+    objects::check_key(&encryption)?;
+    let attributes = upload.attributes.get_or_insert_default();
+    // Clients copy several parts at once, and each copy sends this command.
+    if attributes.encryption.is_some() {
+        return Ok(Reply::default());
+    }
+    if upload.revision != 0 {
+        return refuse(Refusal::RowChanged);
+    }
+    attributes.encryption = Some(encryption);
+    txn.put(&key, &upload);
+    Ok(Reply::default())
 }
 
 /// Commits a part, in place of an earlier one with the same number.

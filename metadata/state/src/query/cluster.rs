@@ -13,6 +13,12 @@ use crate::keyspace::node::NodeKey;
 use crate::keyspace::partition::{self, PartitionKey};
 use crate::query::Rows;
 
+/// Whether the store encrypts new objects by default.
+pub(crate) fn encrypts(rows: &Rows<'_>) -> Result<bool, ApplyError> {
+    let safeguards = rows.get(&SettingsKey)?.and_then(|row| row.safeguards);
+    Ok(safeguards.is_some_and(|safeguards| safeguards.encrypts))
+}
+
 /// All that a gateway needs to place and find shards. Before `InitCluster` the answer is empty.
 pub(crate) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
     let counters = rows.get(&CountersKey)?.unwrap_or_default();

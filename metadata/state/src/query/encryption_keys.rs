@@ -33,6 +33,12 @@ pub(super) fn get(
     Ok(answer)
 }
 
+/// Whether the store has any encryption key. The row of a deleted key stays.
+pub(super) fn exist(rows: &Rows<'_>) -> Result<bool, ApplyError> {
+    let mut keys = rows.scan::<EncryptionKeyKey>(&[EncryptionKeyKey::PREFIX]);
+    Ok(keys.next().transpose()?.is_some())
+}
+
 /// The ID of a key that is due for deletion, or for the beginning of its waiting period.
 pub(super) fn due(rows: &Rows<'_>, now_ms: u64) -> Result<Option<String>, ApplyError> {
     for row in rows.scan::<EncryptionKeyKey>(&[EncryptionKeyKey::PREFIX]) {

@@ -218,7 +218,7 @@ impl ObjectReader {
             old_store: store.clone(),
             hashing: Hashing::default(),
             memory: RequestMemory::default(),
-            encrypts: false,
+            encrypts: None,
             vault: None,
         };
         Self {

@@ -180,9 +180,7 @@ pub(crate) async fn fork(
             gateway.jobs.submit(&origin, job),
         )
         .await?;
-    let mut answer = jobs::render(&job);
-    answer.warning = snapshots.warning_for_fork(&to);
-    reply(StatusCode::CREATED, &answer)
+    reply(StatusCode::CREATED, &jobs::render(&job))
 }
 
 /// Replaces the default schedule, and carries it out at once

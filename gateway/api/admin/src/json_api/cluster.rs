@@ -107,6 +107,7 @@ fn render(cluster: &ClusterInfo) -> Cluster {
         moving: cluster.moving,
         frozen_since: cluster.frozen_since,
         restore_unreleased: cluster.is_unreleased,
+        encrypts: cluster.encrypts,
         clock_notice: cluster.clock_notice.clone(),
         faults: cluster.faults.iter().map(render_fault).collect(),
         mark: cluster.audit.as_ref().map(render_audit),

@@ -111,6 +111,11 @@ impl Service {
                 .await?;
         }
         self.check_encryption_again(before, &now, requested.encryption)?;
+        if put.if_unencrypted && self.is_encrypted(&now, key).await? {
+            self.encryption.note_use();
+            let message = "The object was encrypted during the upload. Please try again.";
+            return Err(S3Error::because(Code::ServiceUnavailable, message));
+        }
         let new = self.new_object(&permit, requested.acl).await?;
         row.acl = new.acl;
         row.storage_class = self.class_of_new(&now, requested.class).await?;

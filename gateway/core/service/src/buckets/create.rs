@@ -5,18 +5,19 @@ use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_identity::Origin;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
-use cairn_objects::settings::{Kind, OwnershipControls, PublicAccessBlock, Setting, Tagging};
+use cairn_objects::settings::{OwnershipControls, PublicAccessBlock, Setting, Tagging};
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::{Acl, CannedAcl, RequestedAcl};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 
+use super::SourceBucket;
 use super::location::{LOCAL, US_EAST_1};
 use crate::Service;
 use crate::access::BucketAction;
 use crate::acls::{self, Holder};
-use crate::settings::to_row;
+use crate::settings::{parse, to_row};
 
 /// Input of [`Service::create_bucket`].
 #[derive(Clone, Debug)]
@@ -134,30 +135,23 @@ impl Service {
     }
 
     /// Creates a bucket for the objects of `original`, a bucket in a backup with these `settings`. It gets the owner, the
-    /// versioning, the default encryption and the restrictions, but nothing that grants access or deletes objects.
+    /// versioning and the [inherited settings](Service::inherited_settings).
     ///
     /// # Errors
-    /// `BucketAlreadyExists`, `ServiceUnavailable`.
+    /// `BucketAlreadyExists`, `InvalidRequest`, `ServiceUnavailable`.
     #[boxed]
     pub async fn recreate_bucket(
         &self,
         name: &BucketName,
         original: &wire::Bucket,
-        mut settings: Vec<wire::BucketSetting>,
+        settings: &[wire::BucketSetting],
     ) -> Result<(), S3Error> {
-        let kept = [
-            Kind::BucketEncryption,
-            Kind::OwnershipControls,
-            Kind::PublicAccessBlock,
-        ];
-        settings
-            .retain(|one| kept.map(Kind::number).contains(&one.kind) && !one.document.is_empty());
-        if self.blocks_public_access().await? {
-            settings.retain(|one| one.kind != Kind::PublicAccessBlock.number());
-            settings.push(to_row(&Setting::PublicAccessBlock(
-                PublicAccessBlock::of_everything(),
-            ))?);
-        }
+        let source = SourceBucket {
+            name: &original.name,
+            settings: &parse(&original.name, settings)?,
+            snapshot: None,
+        };
+        let settings = self.inherited_settings(source, name).await?;
         // A copy under another name must stay deletable.
         let object_lock = original.object_lock && original.name == name.as_str();
         let command = Command::CreateBucket(wire::CreateBucket {
@@ -262,7 +256,7 @@ impl Service {
     }
 
     /// Returns whether new buckets block public access.
-    async fn blocks_public_access(&self) -> Result<bool, S3Error> {
+    pub(super) async fn blocks_public_access(&self) -> Result<bool, S3Error> {
         let view = self.path.views.get().await.map_err(error::of_query)?;
         Ok(view.blocks_public_access)
     }

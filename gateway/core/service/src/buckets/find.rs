@@ -26,7 +26,9 @@ impl Service {
             known_settings: None,
         };
         let answer = self.path.metadata.bucket(query).await;
-        let found = answer.map_err(error::of_query)?.buckets.into_iter().next();
+        let answer = answer.map_err(error::of_query)?;
+        self.encryption.learn(&answer);
+        let found = answer.buckets.into_iter().next();
         self.buckets.put(name, begun, found.as_ref());
         Ok(found)
     }

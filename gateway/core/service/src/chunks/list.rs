@@ -178,6 +178,8 @@ impl Service {
             let message = "The chunks of this bucket belong to another account.";
             return Err(S3Error::because(Code::AccessDenied, message));
         }
+        // The store's default encryption comes with the row of a bucket, and not with that of an object.
+        self.cached_bucket(request.bucket).await?;
         let accepts_chunks = matches!(self.chosen_encryption(access.settings(), None), Ok(None));
         let object = match self.present(&access, key, version, found.object).await {
             Ok(object) => object,

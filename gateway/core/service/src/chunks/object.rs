@@ -52,7 +52,7 @@ impl Service {
     /// root may use the bucket of another account.
     ///
     /// # Errors
-    /// `NoSuchBucket`, `AccessDenied`, `ServiceUnavailable`, and `InvalidRequest` if new objects are encrypted.
+    /// `NoSuchBucket`, `AccessDenied`, `ServiceUnavailable`, and `InvalidRequest` if the new object must be encrypted.
     #[boxed]
     pub async fn authorize_object_of_chunks(
         &self,
@@ -68,9 +68,9 @@ impl Service {
         if !is_own(&access) {
             return Err(S3Error::new(Code::AccessDenied));
         }
-        if self.chosen_encryption(access.settings(), None)?.is_some() {
-            let message = "New objects of this bucket are encrypted, which is impossible for an object of stored \
-                           chunks. Upload it over the S3 API.";
+        if self.encryption_at(&access, key, None).await?.is_some() {
+            let message = "The new object must be encrypted, which is impossible for an object of stored chunks. \
+                           Upload it over the S3 API.";
             return Err(S3Error::because(Code::InvalidRequest, message));
         }
         Ok(OwnBucket(access))

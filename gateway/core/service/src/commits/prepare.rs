@@ -91,7 +91,7 @@ impl Service {
             ..attributes::from_headers(headers.clone())
         };
         let owner = self.new_object(&permit, None).await?.owner;
-        let encryption = self.new_encryption(access, None).await?;
+        let encryption = self.new_encryption(access, key, None).await?;
         let body = self.memory_body(bytes.clone());
         let stored = self.store(
             access,

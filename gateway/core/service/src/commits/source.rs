@@ -126,7 +126,7 @@ impl Service {
     }
 
     /// Refuses a source that cannot be read, if it would replace an object at the key `to`. A damaged object can still get a
-    /// free name, and only a replacement asks the key service.
+    /// free name, and only a replacement asks the key service. Also refuses clear text in place of an encrypted object.
     pub(crate) async fn check_replacement(
         &self,
         access: &BucketAccess,
@@ -134,12 +134,21 @@ impl Service {
         to: &ObjectKey,
         if_none_match: Option<&EtagMatch>,
     ) -> Result<(), S3Error> {
+        if matches!(if_none_match, Some(EtagMatch::Any)) {
+            return Ok(());
+        }
         let is_plain = source
             .attributes
             .as_ref()
             .is_none_or(|row| row.encryption.is_none());
+        if is_plain && self.replaces_encrypted(access, to).await? {
+            return Err(invalid(format!(
+                "The source is not encrypted, so it does not replace the encrypted object {}. Copy it with `cairn cp` or CopyObject, which encrypt the copy.",
+                to.as_str()
+            )));
+        }
         let is_always_readable = is_plain && matches!(source.place, None | Some(Place::Inline(_)));
-        if is_always_readable || matches!(if_none_match, Some(EtagMatch::Any)) {
+        if is_always_readable {
             return Ok(());
         }
         let replaced = self

@@ -109,7 +109,9 @@ impl Service {
             if !copy.any_length || !source.shares_domain(access) {
                 source::check_length(source.object.length)?;
             }
-            let chosen = self.chosen_encryption(access.settings(), copy.encryption)?;
+            let chosen = self
+                .encryption_at(access, copy.key, copy.encryption)
+                .await?;
             let is_encrypted = source.encryption.is_some();
             let chosen = chosen.or_else(|| is_encrypted.then_some(RequestedEncryption::S3));
             let by_reference = source.shares_domain(access) && can_share(&source, chosen.as_ref());

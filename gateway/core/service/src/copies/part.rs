@@ -1,7 +1,8 @@
 //! Copies a range of an object into a part of a multipart upload.
 //!
 //! Inside a domain, the part refers to the chunks of the source, and [`range_digests`](super::range_digests) finds its
-//! ETag and its checksum. If the source or the upload is encrypted, the bytes are written again.
+//! ETag and its checksum. If the source or the upload is encrypted, the bytes are written again. An encrypted
+//! source makes the upload encrypted, as it does a whole copy.
 
 use std::ops::Range;
 
@@ -80,17 +81,25 @@ impl Service {
             source: Some((from.as_str(), source_key.as_str())),
             ..Writing::new(copy.key)
         };
-        let upload = self.open_upload(access, part, copy.upload_id).await?;
-        let encryption = upload.encryption();
-        let encryption = self.open_encryption(access, encryption, copy.customer_key);
-        let encryption = encryption.await?;
-        let to = To {
-            upload: &upload,
-            encryption: encryption.as_deref(),
-        };
+        let mut upload = self.open_upload(access, part, copy.upload_id).await?;
+        let mut encryption = self
+            .open_encryption(access, upload.encryption(), copy.customer_key)
+            .await?;
         for _ in 0..tuning::COPY_TRIES {
             let session = self.enter().await?;
             let source = self.find_source(access, copy.from, on_transfer).await?;
+            if source.encryption.is_some() && encryption.is_none() {
+                self.encrypt_upload(access, &upload.row).await?;
+                // The copy of another part may have set the key first.
+                upload = self.open_upload(access, part, copy.upload_id).await?;
+                encryption = self
+                    .open_encryption(access, upload.encryption(), None)
+                    .await?;
+            }
+            let to = To {
+                upload: &upload,
+                encryption: encryption.as_deref(),
+            };
             match self.copy_part(access, session, &copy, to, &source).await {
                 Ok(output) => return Ok(output),
                 Err(failure) => self.check_retry(&source, failure).await?,

@@ -295,7 +295,7 @@ impl Service {
             }
             None => {
                 let new = self
-                    .new_encryption(access, source.stronger.as_ref())
+                    .new_encryption(access, source.key, source.stronger.as_ref())
                     .await?;
                 let form = crypto::stored_form(new.as_deref(), self.entropy.as_ref())?;
                 (new.map(|new| new.row), form)

@@ -26,11 +26,9 @@ impl KeyService for Service {
         key: &str,
         context: &EncryptionContext,
     ) -> Result<(DataKey, Vec<u8>), S3Error> {
-        let row = match self.usable_key(key).await {
-            Err(missing) if missing.code() == Code::KmsNotFound && key == DEFAULT_KEY => {
-                self.create_default_key().await?
-            }
-            found => found?,
+        let row = match key {
+            DEFAULT_KEY => self.default_key().await?,
+            named => self.usable_key(named).await?,
         };
         let version = row.versions.last().ok_or(Code::InternalError)?;
         let outer = self.open_version(key, version).await?;
@@ -82,6 +80,14 @@ impl KeyService for Service {
 }
 
 impl Service {
+    /// Returns the key `aws/s3`, and creates it if the store lacks it.
+    pub(super) async fn default_key(&self) -> Result<wire::EncryptionKey, S3Error> {
+        match self.usable_key(DEFAULT_KEY).await {
+            Err(missing) if missing.code() == Code::KmsNotFound => self.create_default_key().await,
+            found => found,
+        }
+    }
+
     /// Returns a key that may encrypt and decrypt.
     async fn usable_key(&self, id: &str) -> Result<wire::EncryptionKey, S3Error> {
         let row = self.managed_key(id).await?;

@@ -1,6 +1,6 @@
 //! Decides on the encryption of new objects and creates their keys.
 //!
-//! The request decides first, then the bucket, then the option of the server.
+//! The request decides first, then the bucket, then the setting of the store, and last the object that is replaced.
 
 use cairn_boxed::boxed;
 use cairn_identity::owner_of;
@@ -10,7 +10,7 @@ use cairn_model::kms_key::DEFAULT_KEY;
 use cairn_objects::encryption::{
     CustomerKey, EncryptionContext, KmsRequest, RequestedEncryption, ShownEncryption,
 };
-use cairn_objects::{Code, S3Error};
+use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_policy::{Account, Resource};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::EncryptionMode;
@@ -36,11 +36,15 @@ impl Service {
             let message = "The encryption setting of the bucket blocks SSE-C.";
             return Err(S3Error::because(Code::AccessDenied, message));
         }
-        let of_server = || self.encrypts.then_some(RequestedEncryption::S3);
+        let of_store = || {
+            self.encryption
+                .is_default()
+                .then_some(RequestedEncryption::S3)
+        };
         let mut chosen = requested
             .cloned()
             .or_else(|| bucket?.by_default())
-            .or_else(of_server);
+            .or_else(of_store);
         if let Some(RequestedEncryption::Kms(kms)) = &mut chosen {
             let has_bucket_key = bucket.is_some_and(|bucket| bucket.has_bucket_key());
             kms.bucket_key.get_or_insert(has_bucket_key);
@@ -56,9 +60,10 @@ impl Service {
     pub(crate) async fn new_encryption(
         &self,
         access: &BucketAccess,
+        key: &ObjectKey,
         requested: Option<&RequestedEncryption>,
     ) -> Result<Option<Box<ObjectEncryption>>, S3Error> {
-        let Some(chosen) = self.chosen_encryption(access.settings(), requested)? else {
+        let Some(chosen) = self.encryption_at(access, key, requested).await? else {
             return Ok(None);
         };
         // Boxed, because only requests with encryption need the memory for it.
@@ -85,6 +90,7 @@ impl Service {
             .views
             .require_level(LEVEL_OF_ENCRYPTION, what, "encrypting them")
             .await?;
+        self.encryption.note_use();
         match chosen {
             RequestedEncryption::S3 => {
                 let row = wire::Encryption {
@@ -101,6 +107,8 @@ impl Service {
             }
             RequestedEncryption::Kms(kms) => self.encrypt_with_kms(access, kms, data_key).await,
             RequestedEncryption::Customer(key) => {
+                // The existence of a key tells all gateways that the store has encrypted objects.
+                self.default_key().await?;
                 self.encrypt_with_customer_key(access, key, data_key)
             }
         }

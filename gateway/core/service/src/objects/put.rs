@@ -146,7 +146,7 @@ impl Service {
         let class = self.class_of_new(access, named_class.as_deref()).await?;
         self.check_quotas(access, key.as_str().as_bytes(), body.length())
             .await?;
-        let encryption = self.new_encryption(access, requested.as_ref()).await?;
+        let encryption = self.new_encryption(access, key, requested.as_ref()).await?;
         let _place = self.reserve_upload(access.user().domain, body.length())?;
         let session = self.enter().await?;
         let stored = self.store(access, session, &class, encryption.as_deref(), body);
@@ -288,6 +288,7 @@ impl Service {
         let command = wire::PutObject {
             bucket: access.bucket().id,
             key: to_bytes(key),
+            if_unencrypted: attributes.encryption.is_none(),
             attributes: Some(attributes),
             content: Some(self.stage(access, session, object.written).await?),
             conditions,

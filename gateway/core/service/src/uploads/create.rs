@@ -77,7 +77,7 @@ impl Service {
         let acl = self.requested_list(access, create.key, acl).await?;
         let class = create.headers.storage_class.as_deref();
         create.headers.storage_class = Some(self.class_of_new(access, class).await?);
-        let encryption = self.new_encryption(access, create.encryption.as_ref());
+        let encryption = self.new_encryption(access, create.key, create.encryption.as_ref());
         let encryption = encryption.await?;
         let session = self.enter().await?;
         let view = self.path.views.get().await.map_err(error::of_query)?;

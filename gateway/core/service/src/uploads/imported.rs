@@ -93,7 +93,7 @@ impl Service {
             let encryption = self.shown_encryption(access, upload.encryption(), None)?;
             // With other keys, the ETags do not tell whether the parts belong together.
             let has_md5 = matches!(encryption, None | Some(ShownEncryption::S3));
-            let wanted = self.new_encryption(access, create.encryption.as_ref());
+            let wanted = self.new_encryption(access, create.key, create.encryption.as_ref());
             // The encryption of the bucket may have changed.
             if !has_md5 || wanted.await?.map(|wanted| wanted.shown) != encryption {
                 continue;

@@ -68,17 +68,6 @@ struct Target {
     bucket_id: BucketBinding,
 }
 
-impl Target {
-    async fn open(&self, service: &Service, origin: &Origin) -> Result<BucketAccess, S3Error> {
-        let bucket = BucketName::parse(&self.bucket)?;
-        let access = service
-            .open_bucket(&BucketRequest::new(origin, &bucket))
-            .await?;
-        self.bucket_id.check(&access)?;
-        Ok(access)
-    }
-}
-
 /// Whether a refusal of the target is final, and belongs in the logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Attempt {
@@ -87,6 +76,27 @@ enum Attempt {
 }
 
 impl Specification {
+    async fn open_target(
+        &self,
+        service: &Service,
+        origin: &Origin,
+    ) -> Result<BucketAccess, S3Error> {
+        let bucket = BucketName::parse(&self.to.bucket)?;
+        let access = service
+            .open_bucket(&BucketRequest::new(origin, &bucket))
+            .await?;
+        self.to.bucket_id.check(&access)?;
+        // A fork is such a copy, and so is the job that adds what a fork lacks.
+        let only_adds = !self.overwrite
+            && self.objects.prefix == self.to.prefix
+            && self.storage_class.is_none();
+        Ok(if only_adds {
+            access.for_copies_of(self.objects.bucket())
+        } else {
+            access
+        })
+    }
+
     /// Returns the key of the copy of an object.
     fn target_key(&self, key: &ObjectKey) -> Result<ObjectKey, S3Error> {
         let key = key.as_str();
@@ -170,7 +180,7 @@ impl Specification {
             .collect::<Result<_, S3Error>>()?;
         let service = batch.work.service;
         check_none_is_lost(batch, items).await?;
-        let target = self.to.open(service, batch.work.origin).await?;
+        let target = self.open_target(service, batch.work.origin).await?;
         let committed = service.commit_operations(&target, &operations, None).await;
         let outcomes = committed.map_err(|refused| refused.error)?.outcomes;
         Ok(outcomes
@@ -198,7 +208,7 @@ impl Specification {
             _ if self.objects.is_list() => return Err(S3Error::new(Code::NoSuchKey)),
             _ => return Ok(Outcome::Skipped),
         };
-        let target = self.to.open(service, work.origin).await?;
+        let target = self.open_target(service, work.origin).await?;
         for _ in 0..LOOKS {
             let old = service
                 .version_row(&target.for_store(), to_bytes(&key), Version::Newest)
@@ -516,7 +526,7 @@ impl Specified for Specification {
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         // If the target is gone, the job fails, and not each of its remaining objects.
-        self.to.open(work.service, work.origin).await?;
+        self.open_target(work.service, work.origin).await?;
         if self.searches_list() {
             return self.step_with_search(work).await;
         }
@@ -536,7 +546,7 @@ impl Specified for Specification {
             return Err(invalid("the objects would be copied to themselves"));
         }
         let key = ObjectKey::parse(format!("{}key", to.prefix))?;
-        let target = to.open(service, origin).await?;
+        let target = self.open_target(service, origin).await?;
         self.to.bucket_id = BucketBinding::to(service, &target).await?;
         let tried = self.check_creation(service, &target, &key, None, Attempt::First);
         if tried.await.is_ok() {

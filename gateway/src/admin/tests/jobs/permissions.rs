@@ -180,27 +180,80 @@ async fn snapshot(site: &Site) {
 }
 
 #[tokio::test]
-async fn a_fork_warns_that_it_lacks_the_policy() {
-    let site = with_objects(&["a"]).await;
+async fn a_fork_inherits_denials_and_encryption_which_do_not_stop_its_job() {
+    let site = with_objects(&["open", "secret/a"]).await;
     snapshot(&site).await;
-    let warning = async |to: &str| {
-        let (target, fork) = (
+    let statement = |effect: &str, action: &str, keys: &str| json!({"Effect": effect, "Principal": "*", "Action": action, "Resource": format!("arn:aws:s3:::bucket/{keys}")});
+    let policy = json!({"Version": "2012-10-17", "Statement": [
+        statement("Allow", "s3:GetObject", "*"),
+        statement("Deny", "s3:PutObject", "*"),
+        statement("Deny", "s3:DeleteObject", "secret/*"),
+    ]});
+    let encryption = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+                      <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule>\
+                      </ServerSideEncryptionConfiguration>";
+    for (setting, document) in [
+        ("policy", policy.to_string()),
+        ("encryption", encryption.to_owned()),
+    ] {
+        let set = site
+            .call(Method::PUT, &format!("/bucket?{setting}"), document)
+            .await;
+        assert!(set.status.is_success(), "{}", set.text());
+    }
+    let fork = json!({"to": "trial"}).to_string();
+    let forked = site
+        .call(
+            Method::POST,
             "/v1/buckets/bucket/snapshots/monday/fork",
-            json!({"to": to}),
-        );
-        let got = site.call(Method::POST, target, fork.to_string()).await;
-        assert_eq!(got.status, 201, "{}", got.text());
-        serde_json::from_str::<Value>(&got.text()).unwrap()["warning"].take()
-    };
-    assert_eq!(warning("first").await, Value::Null);
-    deny_writes(&site, "", &unless_conditional()).await;
-    let warned = warning("second").await;
-    assert!(
-        warned
-            .as_str()
-            .unwrap()
-            .contains("does not have the bucket policy of bucket")
+            fork,
+        )
+        .await;
+    assert_eq!(forked.status, 201, "{}", forked.text());
+    let inherited = site.call(Method::GET, "/trial?policy", "").await.text();
+    assert!(inherited.contains(":::trial/secret/*") && !inherited.contains("Allow"));
+
+    let working = work(&site);
+    let job: Value = serde_json::from_str(&forked.text()).unwrap();
+    let job = until(&site, job["name"].as_str().unwrap(), "done").await;
+    assert_eq!(counts(&job), [2, 12, 0, 0]);
+    let copy = site.call(Method::GET, "/trial/open", "").await;
+    assert_eq!(copy.header("x-amz-server-side-encryption"), "AES256");
+    assert_eq!(site.call(Method::PUT, "/trial/new", "").await.status, 403);
+    assert_eq!(
+        site.call(Method::DELETE, "/trial/secret/a", "")
+            .await
+            .status,
+        403
     );
+    assert_eq!(
+        site.call(Method::DELETE, "/trial/open", "").await.status,
+        204
+    );
+
+    // Only a job that adds the snapshot's objects under their own keys is exempt, and only from the unchanged policy.
+    let status = async |source: &str, prefix: &str, overwrite: bool| {
+        let to = json!({"bucket": "trial", "prefix": prefix});
+        let copy = json!({"objects": {"bucket": source}, "to": to, "overwrite": overwrite});
+        let job = json!({"kind": "copy", "specification": copy});
+        site.call(Method::POST, "/v1/jobs", job.to_string())
+            .await
+            .status
+    };
+    let alias = "bucket--monday-s3alias";
+    assert_eq!(status("bucket", "", false).await, 403);
+    assert_eq!(status(alias, "other/", false).await, 403);
+    assert_eq!(status(alias, "", true).await, 403);
+    assert_eq!(status(alias, "", false).await, 201);
+    let changed = inherited.replace("secret/", "private/");
+    assert_eq!(
+        site.call(Method::PUT, "/trial?policy", changed)
+            .await
+            .status,
+        204
+    );
+    assert_eq!(status(alias, "", false).await, 403);
+    working.abort();
 }
 
 async fn text(site: &Site, key: &str) -> String {

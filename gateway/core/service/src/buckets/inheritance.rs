@@ -1,0 +1,111 @@
+//! What a fork or a recovered bucket inherits from its source: the settings that protect objects, and none that grants
+//! access or deletes objects. The command that creates the bucket contains them, so no object is ever without them.
+
+use cairn_boxed::boxed;
+use cairn_digest::Sha256;
+use cairn_objects::settings::{BucketPolicy, Kind, PublicAccessBlock, Setting};
+use cairn_objects::{BucketName, Code, S3Error};
+use cairn_policy::{Place, Policy, denials_for};
+use cairn_wire::metadata as wire;
+
+use crate::Service;
+use crate::settings::{BucketSettings, to_row};
+
+/// How the inherited policy of a fork begins. Its ID follows.
+const BEFORE_ID: &str = r#"{"Id":""#;
+/// What separates this ID from the other elements.
+const AFTER_ID: &str = r#"","#;
+/// The condition keys that read the tags of a bucket, in lower case.
+const TAG_KEYS: [&str; 2] = ["aws:resourcetag/", "s3:buckettag/"];
+
+/// The bucket from which another bucket is created.
+#[derive(Clone, Copy, Debug)]
+pub struct SourceBucket<'a> {
+    /// The name.
+    pub name: &'a str,
+    /// The settings.
+    pub settings: &'a BucketSettings,
+    /// The alias of the snapshot that fills the new bucket, if the new bucket is a fork.
+    pub snapshot: Option<&'a str>,
+}
+
+/// Returns the ID of a fork's policy. The ID binds the other elements of the policy to the snapshot.
+fn fork_id(snapshot: &str, elements: &str) -> String {
+    format!(
+        "fork-{}",
+        hex::encode(Sha256::of([snapshot, elements].join("\n")))
+    )
+}
+
+/// Returns whether the policy of a bucket is still the one that it inherited as a fork of this snapshot.
+pub(crate) fn has_policy_of_fork(settings: &BucketSettings, snapshot: &str) -> bool {
+    let Some(Setting::BucketPolicy(policy)) = settings.get(Kind::BucketPolicy) else {
+        return false;
+    };
+    let parts = policy.text.strip_prefix(BEFORE_ID);
+    let parts = parts.and_then(|rest| rest.split_once(AFTER_ID));
+    parts.is_some_and(|(id, elements)| id == fork_id(snapshot, elements))
+}
+
+impl SourceBucket<'_> {
+    fn policy_for(&self, to: &BucketName) -> Result<Option<String>, S3Error> {
+        let refusal = |why: &str| {
+            let (from, to) = (self.name, to.as_str());
+            let message = format!(
+                "The bucket {to} cannot get the Deny statements of {from}. {why} Create {to} with `cairn mb s3://{to}`, set its policy, and then copy or recover the objects into it."
+            );
+            S3Error::because(Code::InvalidRequest, message)
+        };
+        if self.settings.is_unreadable() {
+            return Err(refusal("A setting of the source cannot be read."));
+        }
+        let Some(Setting::BucketPolicy(policy)) = self.settings.get(Kind::BucketPolicy) else {
+            return Ok(None);
+        };
+        let denials = denials_for(&policy.text, self.name, to.as_str());
+        let Some(mut text) = denials.map_err(|fault| refusal(fault.message()))? else {
+            return Ok(None);
+        };
+        if let Some((snapshot, elements)) = self.snapshot.zip(text.strip_prefix('{')) {
+            let id = fork_id(snapshot, elements);
+            text = format!("{BEFORE_ID}{id}{AFTER_ID}{elements}");
+        }
+        // A longer name can take the policy beyond its size limit.
+        Policy::parse(&text, Place::Bucket(to.as_str()))
+            .map_err(|fault| refusal(fault.message()))?;
+        Ok(Some(text))
+    }
+}
+
+impl Service {
+    /// Returns the first settings of the bucket `to`, which is created from `source`.
+    ///
+    /// # Errors
+    /// `InvalidRequest` if the Deny statements cannot be copied, and `ServiceUnavailable`.
+    #[boxed]
+    pub async fn inherited_settings(
+        &self,
+        source: SourceBucket<'_>,
+        to: &BucketName,
+    ) -> Result<Vec<wire::BucketSetting>, S3Error> {
+        let policy = source.policy_for(to)?;
+        let block = if self.blocks_public_access().await? {
+            Some(Setting::PublicAccessBlock(
+                PublicAccessBlock::of_everything(),
+            ))
+        } else {
+            source.settings.get(Kind::PublicAccessBlock)
+        };
+        // A Deny that tests the tags of the bucket would have another effect without them.
+        let statements = policy.as_deref().unwrap_or_default().to_lowercase();
+        let needs_tags = TAG_KEYS.iter().any(|key| statements.contains(key));
+        let settings = [
+            source.settings.get(Kind::BucketEncryption),
+            source.settings.get(Kind::OwnershipControls),
+            source.settings.get(Kind::Tagging).filter(|_| needs_tags),
+            block,
+            policy.map(|text| Setting::BucketPolicy(BucketPolicy { text })),
+        ];
+        settings.iter().flatten().map(to_row).collect()
+    }
+}
