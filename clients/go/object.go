@@ -13,7 +13,7 @@ const partLength = 8 << 20
 
 const chunksDenied = "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks"
 
-const blindly = "is written without a comparison, and encrypted only if an option or its bucket says so"
+const blindly = "is written without a comparison, and does not keep an old object's KMS key"
 
 type object struct {
 	client               *Client

@@ -43,7 +43,7 @@ def test_an_upload_names_what_it_drops_and_adds_nothing(client, s3, bucket, orde
     assert stored(".cairn-own.partial") == b"own" and "CacheControl" not in s3.head_object(Bucket=bucket, Key="a")
     client.refuses("length is not known", "upload", path="/proc/version", url=order["url"])
     become_user("s3:PutObject")
-    assert "encrypted only if" in warnings(client, "upload", **order)
+    assert "does not keep an old object's KMS key" in warnings(client, "upload", **order)
 
 
 @pytest.mark.basic

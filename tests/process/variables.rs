@@ -1,8 +1,12 @@
-//! Variables as compose files and env files make them: empty, or with a comment.
+//! Variables as compose files and env files make them: empty, misspelt, or with a comment.
 
+use cairn_compat_suite::Call;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::must_put;
-use cairn_tests::server::Site;
+use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
+
+use crate::replication::bucket::must;
 
 #[test]
 fn an_empty_variable_counts_as_not_set() {
@@ -67,4 +71,53 @@ fn a_comment_does_not_become_a_part_of_a_new_key() {
         "photos/a",
         b"a",
     );
+}
+
+#[test]
+fn an_ignored_protective_variable_stops_only_a_first_start() {
+    let mut site = Site::new(1);
+    site.set_variables(&["CAIRN_MINIO_VARIABLES=on", "MINIO_KMS_SECRET_KEY=key:AAAA"]);
+    site.refuses("MINIO_KMS_SECRET_KEY: the variable has no effect");
+    site.set_variables(&["CAIRN_ENCRYPTION=true"]);
+    site.refuses("Rename the variable to CAIRN_ENCRYPT");
+    site.set_variables(&["CAIRN_PORT=tcp://10.0.0.7:9000", "CAIRN_VERSION=1"]);
+    site.start().stop();
+    site.set_variables(&["CAIRN_ENCRYPTION=true"]);
+    let server = site.start();
+    wait_for_status(&server, "Ignored variable: CAIRN_ENCRYPTION");
+}
+
+#[test]
+fn the_store_keeps_encrypting_until_that_is_switched_off() {
+    let encrypts = |server: &Server<'_>, key: &str| {
+        let written = must(&server.client, &Call::new("PUT", key).body("text"));
+        written.header("x-amz-server-side-encryption").is_some()
+    };
+    let mut site = Site::new(1);
+    site.arguments = vec!["--buckets=docs".to_owned()];
+    site.set_variables(&["CAIRN_MINIO_VARIABLES=on", "MINIO_KMS_AUTO_ENCRYPTION=on"]);
+    let server = site.start();
+    wait_for_status(&server, "encrypted by default");
+    server.stop();
+    site.set_variables(&[
+        "CAIRN_MINIO_VARIABLES=on",
+        "MINIO_KMS_AUTO_ENCRYPTION=off",
+        "CAIRN_ENCRYPT=",
+    ]);
+    let server = site.start();
+    assert!(encrypts(&server, "docs/kept"));
+    server.stop();
+    site.clear_output();
+    site.set_variables(&["CAIRN_ENCRYPT=false"]);
+    let server = site.start();
+    site.wait_for_output("default encryption was changed");
+    assert!(!encrypts(&server, "docs/off"));
+}
+
+fn wait_for_status(server: &Server<'_>, text: &str) {
+    eventually(text, HANG_LIMIT, || {
+        let status = server.status_command(&[]).output().unwrap();
+        let status = String::from_utf8_lossy(&status.stdout).into_owned();
+        status.contains(text).then_some(()).ok_or(status)
+    });
 }

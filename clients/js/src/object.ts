@@ -33,7 +33,7 @@ export interface Listing {
   isOfOtherOrigin?: boolean;
 }
 
-const BLINDLY = "is written without a comparison, and encrypted only if an option or its bucket says so";
+const BLINDLY = "is written without a comparison, and does not keep an old object's KMS key";
 export const DENIED =
   "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks";
 

@@ -77,7 +77,7 @@ export class Upload {
     const isStored = hasHashes ? fitsHashes : await this.#isStored(old);
     if (isHidden && !(isStored && this.attributes.isEmpty)) {
       this.counter.notice(
-        `an old object at ${this.target.url} loses the encryption and metadata that the CORS rule does not expose`,
+        `an old object at ${this.target.url} loses the KMS key and metadata that the CORS rule does not expose`,
       );
     }
     await (isStored ? this.#keep(old) : this.#write(listing));

@@ -171,6 +171,7 @@ fn a_site_is_removed_without_its_help_has_no_effect_afterwards_and_is_rebuilt_fr
 #[test]
 fn a_site_names_options_that_differ_and_why_it_needs_versioning() {
     let mut places = Place::two();
+    places[0].site.arguments.push("--encrypt=false".to_owned());
     places[1].site.arguments.push("--encrypt".to_owned());
     let pair = Pair::joined(&places);
     must(pair.here(), &Call::new("PUT", "plain"));
@@ -189,4 +190,19 @@ fn a_site_names_options_that_differ_and_why_it_needs_versioning() {
     // The objects of east are in clear text at west too.
     let encryption = Call::new("GET", BUCKET).query("encryption", "");
     assert_eq!(send(pair.there(), &encryption).status, 404);
+}
+
+#[test]
+fn a_site_encrypts_once_another_site_does() {
+    let mut places = Place::two();
+    places[1].site.arguments.push("--encrypt".to_owned());
+    let pair = Pair::joined(&places);
+    wait_until("both sites encrypt", || {
+        send(
+            pair.here(),
+            &Call::new("GET", BUCKET).query("encryption", ""),
+        )
+        .status
+            == 200
+    });
 }

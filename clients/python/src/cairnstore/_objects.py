@@ -12,7 +12,7 @@ from ._workers import each
 
 # The length of the parts and ranges of objects that do not travel as chunks.
 PART_LENGTH = 8 << 20
-_BLINDLY = "is written without a comparison, and encrypted only if an option or its bucket says so"
+_BLINDLY = "is written without a comparison, and does not keep an old object's KMS key"
 # Asks whether the store knows that the object cannot be read. Other stores ignore it.
 _DATA_CHECK = {"prefer": "cairn-check-data"}
 DENIED = "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks"
