@@ -75,7 +75,7 @@ const OF_MINIO: [(&str, &str); 2] = [
 
 /// Parts of the names of settings that protect data or restrict access. Other unknown names may belong to the operator's
 /// own scripts, such as `CAIRN_VERSION` in a Compose file.
-const PROTECTIVE: [&str; 19] = [
+const PROTECTIVE: [&str; 21] = [
     "_AUDIT",
     "_CLUSTER_SECRET",
     "_CODING",
@@ -90,7 +90,9 @@ const PROTECTIVE: [&str; 19] = [
     "_NO_SIGNATURE",
     "_OUTBOUND_PROXY",
     "_ROOT_ACCESS",
+    "_ROOT_PASSWORD",
     "_ROOT_SECRET",
+    "_ROOT_USER",
     "_SSE",
     "_SSL",
     "_TLS",
@@ -149,12 +151,19 @@ pub(crate) fn refuse_ignored_at_first_start(dirs: &[PathBuf]) -> Result<(), Fata
 /// Returns what the operator can do, if `name` is a mistake for a protective setting.
 fn remedy_if_ignored(name: &str, known: &BTreeSet<String>) -> Option<String> {
     let is_protective = |name: &str| PROTECTIVE.iter().any(|part| name.contains(part));
-    match mistake(name, known)? {
-        Some(meant) if is_protective(meant) => Some(format!("Rename the variable to {meant}")),
-        _ => is_protective(name).then(|| {
-            "Remove the variable, and look up the setting with `cairn server --help`".to_owned()
-        }),
+    let meant = mistake(name, known)?;
+    // Three edits are enough for a hint, but also turn unrelated words into each other, such as FILTER and LISTEN.
+    let is_typo =
+        |meant: &str| is_protective(meant) && strsim::damerau_levenshtein(name, meant) <= 2;
+    if !is_protective(name) && !meant.is_some_and(is_typo) {
+        return None;
     }
+    Some(match meant {
+        Some(meant) => format!("Rename the variable to {meant}"),
+        None => {
+            "Remove the variable, and look up the setting with `cairn server --help`".to_owned()
+        }
+    })
 }
 
 /// Logs a warning for each variable that is probably a mistake.
