@@ -109,3 +109,38 @@ impl Service {
         settings.iter().flatten().map(to_row).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::settings::parse;
+
+    /// Returns the policy that a recovered bucket gets from one that denies access to these resources.
+    fn inherited(resources: &[String], to: &str) -> Result<Option<String>, S3Error> {
+        let deny =
+            json!({"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": resources});
+        let text = json!({"Statement": deny}).to_string();
+        let row = to_row(&Setting::BucketPolicy(BucketPolicy { text })).unwrap();
+        let source = SourceBucket {
+            name: "pay",
+            settings: &parse("pay", &[row]).unwrap(),
+            snapshot: None,
+        };
+        source.policy_for(&BucketName::parse(to).unwrap())
+    }
+
+    #[test]
+    fn a_recovered_bucket_gets_all_denials_or_is_refused() {
+        let resources: Vec<_> = (0..500)
+            .map(|number| format!("arn:aws:s3:::pay/{number}/*"))
+            .collect();
+        for to in ["pay", "new"] {
+            let policy = inherited(&resources, to).unwrap().unwrap();
+            assert!(policy.contains(&format!(":::{to}/499/*")));
+        }
+        let too_long = inherited(&resources, &"long".repeat(15)).unwrap_err();
+        assert!(too_long.message().contains("cairn mb"));
+    }
+}
