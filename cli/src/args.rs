@@ -77,7 +77,7 @@ pub(crate) use backup_restore::{ReleaseArgs, RestoreBackupArgs};
 pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use bucket_snapshots::{BucketSnapshotArgs, BucketSnapshotCommand, ScheduleArgs};
 pub(crate) use codings::{CodingCommand, SetCodingArgs};
-pub(crate) use connection::{AccessArgs, ConnectArgs};
+pub(crate) use connection::{AccessArgs, ConnectArgs, InheritedOptions};
 pub(crate) use console::ConsoleArgs;
 pub(crate) use cp::{CpArgs, LsArgs, OutputArgs, Place, SyncArgs, TransferArgs};
 pub(crate) use dev_server::DevServerArgs;

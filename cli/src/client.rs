@@ -9,6 +9,7 @@ mod connection;
 mod keys;
 mod profiles;
 mod proxy;
+mod same_store;
 mod settings;
 mod sources;
 mod trust;
@@ -37,7 +38,7 @@ use self::connection::{StoreConnection, lasting};
 use self::keys::KeySource;
 pub(crate) use self::settings::StoreSettings;
 pub(crate) use self::sources::AwsUse;
-pub(crate) use self::trust::{StoreStream, StoreTrust};
+pub(crate) use self::trust::{StoreStream, StoreTrust, direct_agent};
 use crate::Fatal;
 use crate::args::ConnectArgs;
 use crate::console::printable;
@@ -224,6 +225,13 @@ impl Client {
     /// Returns the error of an answer without success.
     pub(crate) fn refusal(&self, status: http::StatusCode, text: &str) -> Fatal {
         match serde_json::from_str::<Refusal>(text) {
+            Ok(Refusal { error })
+                if error.code == "InvalidAccessKeyId"
+                    && settings::identity_beside_dir_variable().is_some() =>
+            {
+                let hint = "AWS_ACCESS_KEY_ID and AWS_PROFILE take precedence over CAIRN_DIR. To act as root, pass --dir \"$CAIRN_DIR\"";
+                Fatal::new(&self.endpoint.url, format_args!("{} {hint}", error.message))
+            }
             // The address comes from a file, and another store may use it now.
             Ok(Refusal { error }) if error.code == "InvalidAccessKeyId" => {
                 self.endpoint.unreached(error.message)

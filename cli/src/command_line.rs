@@ -8,7 +8,7 @@ use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _};
 
-use crate::args::Args;
+use crate::args::{Args, InheritedOptions};
 use crate::help;
 use crate::minio::{self, Invocation};
 
@@ -27,6 +27,7 @@ fn parse() -> Result<Args, clap::Error> {
     }
     let matches = command.try_get_matches_from_mut(&invocation.words);
     let matches = matches.map_err(|error| name_variables(error, &command))?;
+    InheritedOptions::remember(&matches);
     let mut args = Args::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
     invocation.complete(&mut args).map_err(refusal)?;
     Ok(args)

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use cairn_model::typed;
 use cairn_world::lock;
-use rustix::fs::{FileType, fstat};
+use rustix::fs::{FileType, Mode, fchmod, fstat};
 use serde::Serialize;
 
 pub(crate) use self::table::{Palette, TableRenderer, Tone, standard_term};
@@ -343,6 +343,31 @@ pub(crate) fn output() -> std::io::StdoutLock<'static> {
     std::io::stdout().lock()
 }
 
+/// Makes standard output private to its owner if it is a regular file. A shell creates such a file readable for everybody, so
+/// a command calls this before it creates or prints a secret.
+///
+/// # Errors
+/// Other users can read the file, and this process may not change its mode.
+pub(crate) fn restrict_output() -> Result<(), Fatal> {
+    restrict(std::io::stdout()).map_err(|error| {
+        Fatal::new(
+            "standard output",
+            format_args!(
+                "other users could read the secret in this file, and its mode cannot be changed: {error}. Redirect the output to a file of your own, or add `| cat` to write it anyway"
+            ),
+        )
+    })
+}
+
+fn restrict(file: impl AsFd) -> rustix::io::Result<()> {
+    let mode = fstat(&file)?.st_mode;
+    let is_shared = Mode::from_raw_mode(mode).intersects(Mode::RWXG | Mode::RWXO);
+    if FileType::from_raw_mode(mode) == FileType::RegularFile && is_shared {
+        fchmod(&file, Mode::from_raw_mode(mode) & Mode::RWXU)?;
+    }
+    Ok(())
+}
+
 /// Prints what the user should know besides the results.
 pub(crate) fn notice(text: impl std::fmt::Display) {
     show_rows();
@@ -442,6 +467,20 @@ mod tests {
         assert_eq!(child.status.signal(), Some(Signal::ABORT.as_raw()));
         let log = std::fs::read_to_string(log).unwrap();
         assert!(log.contains("a broken invariant"), "{log}");
+    }
+
+    #[test]
+    fn a_file_for_a_secret_becomes_private_and_a_pipe_stays_as_it_is() {
+        let mode = |file: &std::fs::File| fstat(file).unwrap().st_mode & 0o777;
+        let file = tempfile::tempfile().unwrap();
+        fchmod(&file, Mode::from_raw_mode(0o664)).unwrap();
+        restrict(&file).unwrap();
+        assert_eq!(mode(&file), 0o600);
+        let (_, pipe) = std::io::pipe().unwrap();
+        let pipe = std::fs::File::from(std::os::fd::OwnedFd::from(pipe));
+        fchmod(&pipe, Mode::from_raw_mode(0o666)).unwrap();
+        restrict(&pipe).unwrap();
+        assert_eq!(mode(&pipe), 0o666);
     }
 
     #[test]

@@ -165,6 +165,10 @@ impl Order<'_> {
             Some("--no-follow-symlinks is for uploads of folders")
         } else if self.folder.is_none() && !self.args.filter.0.is_empty() {
             Some("--exclude and --include need --recursive")
+        } else if self.args.filter.0.only_includes() {
+            Some(
+                "--include alone would copy everything. To copy only some names, put --exclude '*' before it",
+            )
         } else if self.from.len() > 1 && (self.folder.is_some() || self.version_id.is_some()) {
             Some("--recursive and --version-id take one source")
         } else if self.args.format.json && matches!(self.to, Place::Stream) {
@@ -192,11 +196,6 @@ impl Order<'_> {
                 .map(customer_key)
                 .transpose()?,
         };
-        if self.args.filter.0.only_includes() {
-            console::notice(
-                "cairn: everything is included anyway. To copy only some names, put --exclude '*' before --include",
-            );
-        }
         let line = SignedLine::new(&self.args.access)?;
         let output = TerminalOutput::new(self.args, self.lists_changes);
         let store = RemoteStore::new(

@@ -15,10 +15,9 @@ use cairn_model::NodeId;
 use cairn_node::borrowed_identity;
 use cairn_objects::Timestamp;
 use serde::Serialize;
-use ureq::tls::{TlsConfig, TlsProvider};
 
 use crate::args::{ConnectArgs, HealthArgs};
-use crate::client::{AwsUse, StoreSettings, StoreTrust};
+use crate::client::{AwsUse, StoreSettings, direct_agent};
 use crate::{Fatal, console};
 
 /// Timeout of a check. A gateway needs at most three seconds to check itself.
@@ -73,11 +72,17 @@ fn find_store(args: &ConnectArgs) -> Result<StoreSettings, Fatal> {
         let why = "not ready: no server has written its address to this directory yet. Wait for its start, or name the address with --endpoint";
         return Err(Fatal::new(dir.display(), why));
     }
+    let is_dir_typed = args.dir.is_some();
     let args = ConnectArgs {
         dir,
         ..args.clone()
     };
-    StoreSettings::of_command(&args, AwsUse::OnRequest)
+    // A supervisor restarts a server whose check fails, so variables that contradict each other are no reason to fail.
+    if is_dir_typed {
+        StoreSettings::of_command(&args, AwsUse::OnRequest)
+    } else {
+        StoreSettings::find(&args, AwsUse::OnRequest)
+    }
 }
 
 /// Asks a server or a gateway.
@@ -91,7 +96,7 @@ fn ask(args: &HealthArgs) -> Result<String, Fatal> {
         (false, true) => "writes",
         (false, false) => "ready",
     };
-    let mut response = agent(trust.transpose()?)
+    let mut response = direct_agent(trust.transpose()?, PATIENCE)
         .get(format!("{}/health/{path}", endpoint.url))
         .call()
         .map_err(|error| fail(&error))?;
@@ -119,7 +124,7 @@ fn ask(args: &HealthArgs) -> Result<String, Fatal> {
 pub(crate) fn date(endpoint: &str) -> Result<u64, Fatal> {
     let endpoint = endpoint.trim_end_matches('/');
     let fail = |why: &dyn std::fmt::Display| Fatal::new(endpoint, why);
-    let response = agent(None)
+    let response = direct_agent(None, PATIENCE)
         .get(format!("{endpoint}/health/live"))
         .call()
         .map_err(|error| fail(&error))?;
@@ -127,24 +132,6 @@ pub(crate) fn date(endpoint: &str) -> Result<u64, Fatal> {
     let date = date.and_then(|date| Timestamp::from_http_date(date.to_str().ok()?));
     date.map(Timestamp::seconds)
         .ok_or_else(|| fail(&"its answer has no date"))
-}
-
-/// Returns a client that accepts any certificate if `trust` is `None`.
-fn agent(trust: Option<StoreTrust>) -> ureq::Agent {
-    let config = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .max_redirects(0)
-        // The check must reach the port itself, not a proxy that the environment names.
-        .proxy(None)
-        .timeout_global(Some(PATIENCE));
-    if let Some(trust) = trust {
-        return trust.agent(config.build());
-    }
-    let tls = TlsConfig::builder()
-        .provider(TlsProvider::Rustls)
-        .disable_verification(true)
-        .unversioned_rustls_crypto_provider(cairn_gateway::tls::provider());
-    config.tls_config(tls.build()).build().into()
 }
 
 /// Sends a heartbeat to the storage node whose first data directory is `first`.

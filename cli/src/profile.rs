@@ -36,6 +36,7 @@ pub(crate) fn run(args: &ProfileArgs) -> Result<(), Fatal> {
         aws_secret_access_key: keys.secret_access_key(),
         aws_session_token: keys.session_token(),
     };
+    console::restrict_output()?;
     console::report(&profile, |profile| console::line(text(profile)));
     Ok(())
 }

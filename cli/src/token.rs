@@ -38,6 +38,8 @@ pub(crate) async fn run(args: TokenArgs) -> Result<(), Fatal> {
     if let Some(path) = file {
         files::replace(path, text.as_bytes(), files::SECRET)
             .map_err(|error| Fatal::new(path.display(), error))?;
+    } else {
+        console::restrict_output()?;
     }
     let report = TokenReport {
         token: file.is_none().then_some(text.as_str()),
@@ -55,6 +57,7 @@ pub(crate) async fn root_keys(args: RootKeysArgs) -> Result<(), Fatal> {
     args.format.select();
     let given = Credentials::new_from_environment()?;
     let is_given = given.is_some();
+    console::restrict_output()?;
     let root = borrowed_identity::replace_root_keys(&args.dir, given).await?;
     if console::is_json() {
         console::json(&RootKeysReport {

@@ -38,6 +38,13 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    /// Whether the request has this preference of RFC 7240.
+    pub(crate) fn prefers(&self, preference: &str) -> bool {
+        let lines = self.head.headers().get_all("prefer").iter();
+        let mut preferences = lines.flat_map(|line| line.to_str().unwrap_or_default().split(','));
+        preferences.any(|one| one.trim().eq_ignore_ascii_case(preference))
+    }
+
     /// Returns the object service.
     pub(crate) fn service(&self) -> &Service {
         &self.gateway.service

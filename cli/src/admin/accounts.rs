@@ -186,6 +186,7 @@ pub(super) fn add_user(
     policy: Option<&Value>,
     keys: Option<&Credentials>,
 ) -> Result<(), Fatal> {
+    console::restrict_output()?;
     let mut new_key = owner(Some(name));
     if let Some(keys) = keys {
         set(&mut new_key, "AccessKeyId", json!(keys.access_key));
@@ -475,6 +476,7 @@ pub(super) fn key(client: &Client, command: &KeyCommand) -> Result<(), Fatal> {
             if let Some(expires) = &new.expires {
                 set(&mut parameters, "Expiration", json!(expires));
             }
+            console::restrict_output()?;
             let created = of(client, &args.account).call("CreateAccessKey", &parameters)?;
             show_key(&of(client, &args.account), args.user.as_deref(), &created);
             Ok(())

@@ -37,10 +37,11 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
         BucketSnapshotCommand::Restore {
             snapshot,
             prefix,
+            selection,
             trial,
             waiting,
         } => {
-            let objects = json!({ "bucket": snapshot.bucket, "prefix": prefix });
+            let objects = selection.add_to(json!({ "bucket": snapshot.bucket, "prefix": prefix }));
             let specification = json!({ "objects": objects, "snapshot": snapshot.name });
             let job = NewJob {
                 kind: "restore".to_owned(),

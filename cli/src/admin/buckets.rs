@@ -47,6 +47,7 @@ fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
     let mut asked = Restoration {
         to: args.to.clone(),
         prefix: args.prefix.clone(),
+        plain_prefix: args.selection.plain_prefix,
         dry_run: args.dry_run || is_job,
         ..Restoration::default()
     };
@@ -54,6 +55,7 @@ fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
     if is_job {
         // The server has checked the time, and has written it as a job needs it.
         let objects = json!({ "bucket": args.bucket, "prefix": args.prefix });
+        let objects = args.selection.add_to(objects);
         let job = NewJob {
             kind: "restore".to_owned(),
             specification: json!({ "objects": objects, "to": part.to }),

@@ -303,7 +303,9 @@ fn specify_objects(args: &JobArgs, specification: &mut Value) -> Result<(), Fata
     let Location { bucket, prefix } = &args.objects;
     let objects = specification.as_object_mut().map(|fields| {
         let objects = fields.entry("objects");
-        objects.or_insert_with(|| json!({}))
+        let objects = objects.or_insert_with(|| json!({}));
+        *objects = args.selection.add_to(objects.take());
+        objects
     });
     let Some(objects) = objects.and_then(Value::as_object_mut) else {
         return Ok(());

@@ -44,6 +44,7 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
                 local: buckets.local,
                 versioning: buckets.versioning,
             };
+            console::restrict_output()?;
             let token: SiteToken = client.submit("POST", "/v1/site/token", &site)?;
             console::report(&token, |token| console::line(&token.token));
         }

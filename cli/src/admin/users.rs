@@ -180,6 +180,7 @@ fn check_replacement(client: &Client, args: &NewUserArgs) -> Result<(), Fatal> {
 }
 
 fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
+    console::restrict_output()?;
     let keys = given_keys(&args).unwrap_or_else(|| Credentials::generate(&OsEntropy));
     let user = NewUser {
         id: args.id.clone(),

@@ -217,9 +217,11 @@ pub(crate) struct RestoreBucketArgs {
     /// seconds also works
     #[arg(long, visible_alias = "time", value_name = "TIME", value_parser = parse::time_or_any_number)]
     pub(crate) to: String,
-    /// Restore only keys with this prefix
+    /// Restore only keys with this prefix, such as 2026/
     #[arg(long, default_value = "")]
     pub(crate) prefix: String,
+    #[command(flatten)]
+    pub(crate) selection: super::jobs::PlainPrefixArgs,
     /// Show what would be done, without changing anything
     #[arg(long)]
     pub(crate) dry_run: bool,

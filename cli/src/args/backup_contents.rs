@@ -42,6 +42,8 @@ pub(crate) struct RecoverArgs {
     /// Bucket, prefix or object in the backup, such as s3://photos/2026/. The key of an object selects only that object
     #[arg(value_parser = stored)]
     pub(crate) prefix: ObjectName,
+    #[command(flatten)]
+    pub(crate) selection: super::jobs::PlainPrefixArgs,
     /// ID or number of the backup, or a time such as 2026-03-01 or "7d ago". Defaults to the newest backup
     #[arg(long, value_name = "ID", value_parser = parse::backup)]
     pub(crate) backup: Option<String>,

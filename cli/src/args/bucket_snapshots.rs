@@ -32,9 +32,11 @@ pub(crate) enum BucketSnapshotCommand {
     Restore {
         #[command(flatten)]
         snapshot: BucketSnapshotArgs,
-        /// Restore only keys with this prefix
+        /// Restore only keys with this prefix, such as 2026/
         #[arg(long, default_value = "")]
         prefix: String,
+        #[command(flatten)]
+        selection: super::jobs::PlainPrefixArgs,
         #[command(flatten)]
         trial: DryRunArgs,
         #[command(flatten)]

@@ -1,11 +1,43 @@
 //! The options with which a command finds its store and its credentials.
 
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
-use clap::{Args, Parser};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Parser};
 
 use super::parse;
 use super::setting::{self, Setting};
+
+static INHERITED: OnceLock<InheritedOptions> = OnceLock::new();
+
+/// Which options of this process have their values from variables, which the user may have forgotten about.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct InheritedOptions {
+    pub(crate) endpoint: bool,
+    pub(crate) dir: bool,
+}
+
+impl InheritedOptions {
+    /// Remembers the sources of the options, which the parsed arguments no longer show.
+    pub(crate) fn remember(mut matches: &ArgMatches) {
+        while let Some((_, inner)) = matches.subcommand() {
+            matches = inner;
+        }
+        let is_inherited = |id: &str| {
+            matches.ids().any(|known| known == id)
+                && matches.value_source(id) == Some(ValueSource::EnvVariable)
+        };
+        INHERITED.get_or_init(|| Self {
+            endpoint: is_inherited("endpoint"),
+            dir: is_inherited("data_dir"),
+        });
+    }
+
+    pub(crate) fn of_process() -> Self {
+        INHERITED.get().copied().unwrap_or_default()
+    }
+}
 
 #[derive(Clone, Debug, Default, Parser)]
 pub(crate) struct ConnectArgs {
@@ -18,7 +50,8 @@ pub(crate) struct ConnectArgs {
     pub(crate) cacert: Option<PathBuf>,
     /// Server data directory from which the address and root credentials are read. By default, the credentials come
     /// from `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or their `_FILE` variants), or from
-    /// `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`
+    /// `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. `AWS_ACCESS_KEY_ID` and `AWS_PROFILE` take precedence over the
+    /// variable, but not over the option
     #[arg(
         id = "data_dir",
         long = "dir",

@@ -42,7 +42,8 @@ pub(crate) struct SyncArgs {
     /// Delete files or objects that are not in the source, except excluded names. Nothing is deleted after a failure
     #[arg(long)]
     pub(crate) delete: bool,
-    /// Fail without changing anything if more than N files or objects would be deleted
+    /// Fail without changing anything if more than N files or objects would be deleted. Without this option, an empty
+    /// source or an unmounted disk deletes nothing
     #[arg(long, value_name = "N", requires = "delete")]
     pub(crate) max_delete: Option<u64>,
     /// Compare the contents of all files, including files that have not been modified since the last run

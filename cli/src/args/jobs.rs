@@ -1,6 +1,7 @@
 //! Arguments of `cairn admin job`.
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use serde_json::Value;
 
 use super::{WaitArgs, parse};
 
@@ -125,6 +126,7 @@ pub(crate) enum Operation {
         time: String,
     },
     /// Read objects in full and verify their checksums
+    #[command(mut_arg("plain_prefix", |option| option.hide(true)))]
     Verify {
         #[command(flatten)]
         job: JobArgs,
@@ -158,12 +160,35 @@ pub(crate) struct DryRunArgs {
     pub(crate) dry_run: bool,
 }
 
+/// The option of the commands that change the objects with a prefix.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct PlainPrefixArgs {
+    /// Select every key that begins with the prefix. Otherwise a prefix such as log is refused if it would also select
+    /// logins.db
+    #[arg(long)]
+    pub(crate) plain_prefix: bool,
+}
+
+impl PlainPrefixArgs {
+    /// Adds the option, if it is given, to the part of a job's specification that has the prefix.
+    pub(crate) fn add_to(self, mut selection: Value) -> Value {
+        if self.plain_prefix
+            && let Some(fields) = selection.as_object_mut()
+        {
+            fields.insert("plain_prefix".to_owned(), true.into());
+        }
+        selection
+    }
+}
+
 /// What all jobs have in common.
 #[derive(Debug, Args)]
 pub(crate) struct JobArgs {
     /// Bucket and prefix of the objects, for example s3://photos/2026/. With --list, only the bucket
     #[arg(value_parser = parse::location)]
     pub(crate) objects: Location,
+    #[command(flatten)]
+    pub(crate) selection: PlainPrefixArgs,
     /// CSV file that lists keys, or bucket, key and version as in an S3 inventory. Can be an object, such as
     /// s3://lists/a.csv
     #[arg(long, value_name = "FILE")]

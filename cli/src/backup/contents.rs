@@ -74,7 +74,7 @@ pub(super) async fn run(args: &ListContentsArgs) -> Result<(), Fatal> {
         let page = if args.versions {
             versions(&reader, query, args).await
         } else {
-            objects(&reader, query, args).await
+            objects(&reader, query, bucket.versioning(), args).await
         };
         let page = page.map_err(fatal)?;
         is_empty &= page.lines.is_empty();
@@ -97,14 +97,17 @@ struct PrintedPage {
 async fn objects(
     store: &(dyn ArchivedStore + 'static),
     query: wire::ListVersions,
+    versioning: wire::Versioning,
     args: &ListContentsArgs,
 ) -> Result<PrintedPage, S3Error> {
+    let has_past = versioning == wire::Versioning::Enabled;
     let list = wire::ListObjects {
         bucket: query.bucket,
         prefix: query.prefix.clone(),
         delimiter: if args.recursive { "" } else { "/" }.into(),
         after: query.after_key.clone(),
         limit: query.limit,
+        commit_times: has_past,
         ..Default::default()
     };
     let page = store.objects(list).await?;
@@ -118,6 +121,7 @@ async fn objects(
             size: one.length,
             etag: one.etag.to_owned(),
             last_modified: time(one.modified_ms),
+            as_of: has_past.then(|| time(one.modified_ms)),
             storage_class: storage_classes::shown(one.storage_class).to_owned(),
         });
     Ok(PrintedPage {
@@ -147,6 +151,7 @@ async fn versions(
             size: one.length,
             modified: time(one.modified_ms),
             last_modified: None,
+            as_of: None,
             etag: (!one.delete_marker).then_some(one.etag),
             storage_class: (!one.delete_marker)
                 .then(|| storage_classes::shown(&one.storage_class).to_owned()),

@@ -13,14 +13,14 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Fatal> {
     let job = NewJob {
         kind: "backup-recover".to_owned(),
         name: None,
-        specification: json!({
+        specification: args.selection.add_to(json!({
             "target": super::create::describe(&client, &args.target, &args.bucket)?,
             "backup": args.backup,
             "bucket": args.prefix.bucket,
             "prefix": args.prefix.key,
             "to": args.to.as_deref().unwrap_or_default(),
             "overwrite": args.overwrite,
-        }),
+        })),
         share: None,
         report: None,
     };

@@ -75,17 +75,27 @@ impl KeySource {
         Ok(Some(Self::fixed(&keys.access_key, &keys.secret_key, token)))
     }
 
+    /// Returns the keys in the variables of AWS, if `AWS_ACCESS_KEY_ID` is set.
+    pub(super) fn of_aws_variables() -> Result<Option<Self>, Fatal> {
+        let Some(access_key) = text::variable("AWS_ACCESS_KEY_ID")? else {
+            return Ok(None);
+        };
+        let secret_key = text::variable("AWS_SECRET_ACCESS_KEY")?
+            .ok_or_else(|| Fatal::new("AWS_ACCESS_KEY_ID", "it needs AWS_SECRET_ACCESS_KEY"))?;
+        Ok(Some(Self::fixed(
+            typed::unquoted(&access_key),
+            typed::unquoted(&secret_key),
+            first_variable(&["AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN"])?,
+        )))
+    }
+
     /// Returns the keys in the variables, or the role of the web identity that they name.
     pub(super) fn of_variables() -> Result<Option<Self>, Fatal> {
         if let Some(source) = Self::of_key_variables()? {
             return Ok(Some(source));
         }
-        if text::variable("AWS_ACCESS_KEY_ID")?.is_some() {
-            return Err(Fatal::new(
-                "AWS_ACCESS_KEY_ID",
-                "it needs AWS_SECRET_ACCESS_KEY",
-            ));
-        }
+        // This reports an access key without a secret key.
+        Self::of_aws_variables()?;
         let mut settings = ProfileSettings::new();
         for name in [TOKEN_FILE, "role_arn", "role_session_name"] {
             let value = text::setting(&format!("AWS_{}", name.to_ascii_uppercase()))?;

@@ -10,11 +10,11 @@ use cairn_host::{files, text};
 
 use super::keys::KeySource;
 use super::profiles::{AwsProfiles, with_home};
-use super::sources::{self, AwsSettings, AwsUse, EndpointFrom, Given, KeysFrom};
+use super::sources::{self, AwsIdentity, AwsSettings, AwsUse, EndpointFrom, Given, KeysFrom};
 use super::trust::StoreTrust;
-use super::{Client, TIMEOUT, USUAL_REGION};
-use crate::args::ConnectArgs;
-use crate::{Fatal, advice, console};
+use super::{Client, TIMEOUT, USUAL_REGION, same_store};
+use crate::args::{ConnectArgs, InheritedOptions};
+use crate::{Fatal, advice};
 
 const NO_KEYS: &str = "none found: name the data directory of the server with --dir, or a profile of aws-cli with --profile, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (for root also CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY)";
 
@@ -26,6 +26,7 @@ pub(crate) struct StoreSettings {
     pub(crate) region: String,
     pub(super) aws_use: AwsUse,
     dir: Option<PathBuf>,
+    endpoint_from: EndpointFrom,
     keys: KeysFrom,
     profiles: AwsProfiles,
 }
@@ -34,7 +35,21 @@ impl StoreSettings {
     /// Finds the store that the user has named on the command line.
     pub(crate) fn of_command(args: &ConnectArgs, aws_use: AwsUse) -> Result<Self, Fatal> {
         advice::remember_options(typed_options(args));
-        Self::find(args, aws_use)
+        let settings = Self::find(args, aws_use)?;
+        let inherited = InheritedOptions::of_process();
+        let is_endpoint_typed = args.endpoint.is_some() && !inherited.endpoint;
+        // With --profile, the command takes nothing but certificates from CAIRN_DIR.
+        let is_dir_meant = args.profile.is_none() || !inherited.dir;
+        match (&settings.dir, settings.endpoint_from) {
+            (Some(dir), EndpointFrom::Option | EndpointFrom::Aws)
+                if is_dir_meant && !is_endpoint_typed =>
+            {
+                same_store::check_directory(&settings, dir)?;
+            }
+            (None, EndpointFrom::Default) => check_aws_endpoint(&settings)?,
+            _ => {}
+        }
+        Ok(settings)
     }
 
     pub(crate) fn find(args: &ConnectArgs, aws_use: AwsUse) -> Result<Self, Fatal> {
@@ -48,6 +63,7 @@ impl StoreSettings {
             endpoint: args.endpoint.is_some(),
             dir: dir.is_some(),
             key_variables: has_key_variables(),
+            beside_dir_variable: identity_beside_dir_variable(),
         };
         let sources = sources::choose(aws_use, given);
         let profiles = match sources.aws {
@@ -61,9 +77,6 @@ impl StoreSettings {
             EndpointFrom::Directory | EndpointFrom::Default => None,
         };
         let endpoint = Endpoint::find(url.as_deref(), dir)?;
-        if sources.endpoint == EndpointFrom::Default {
-            warn_of_other_store(&endpoint.url);
-        }
         let bundle = profiles.setting(&["AWS_CA_BUNDLE"], "ca_bundle")?;
         let bundle = bundle.or(profiles.variable(&["REQUESTS_CA_BUNDLE"])?);
         let found = || {
@@ -79,6 +92,7 @@ impl StoreSettings {
             region: region.unwrap_or_else(|| USUAL_REGION.to_owned()),
             aws_use,
             dir: store,
+            endpoint_from: sources.endpoint,
             keys: sources.keys,
             profiles,
         })
@@ -122,6 +136,7 @@ impl StoreSettings {
                 Some(KeySource::fixed(&root.access_key, &root.secret_key, None))
             }
             (KeysFrom::Directory, None) => None,
+            (KeysFrom::AwsVariables, _) => KeySource::of_aws_variables()?,
             (KeysFrom::KeyVariables, _) => KeySource::of_key_variables()?,
             (KeysFrom::Profile, _) => KeySource::of_chosen_profile(profiles)?,
             (KeysFrom::AwsChain, _) => match KeySource::of_variables()? {
@@ -134,6 +149,21 @@ impl StoreSettings {
 }
 
 /// A faulty variable counts too, so that its error is reported and no other identity is used.
+fn is_set(variable: &str) -> bool {
+    !matches!(text::variable(variable), Ok(None))
+}
+
+/// Returns the identity in the variables of AWS that takes precedence over the root credentials of `CAIRN_DIR`.
+pub(super) fn identity_beside_dir_variable() -> Option<AwsIdentity> {
+    if !InheritedOptions::of_process().dir {
+        None
+    } else if is_set("AWS_ACCESS_KEY_ID") {
+        Some(AwsIdentity::AccessKey)
+    } else {
+        (is_set("AWS_PROFILE") || is_set("AWS_DEFAULT_PROFILE")).then_some(AwsIdentity::Profile)
+    }
+}
+
 fn has_key_variables() -> bool {
     const OF_ROOT: [&str; 4] = [
         "CAIRN_ROOT_ACCESS_KEY",
@@ -141,47 +171,51 @@ fn has_key_variables() -> bool {
         "CAIRN_ROOT_SECRET_KEY",
         "CAIRN_ROOT_SECRET_KEY_FILE",
     ];
-    let is_set = |name| !matches!(text::variable(name), Ok(None));
     OF_ROOT.into_iter().any(is_set)
         || (is_set("AWS_ACCESS_KEY_ID") && is_set("AWS_SECRET_ACCESS_KEY"))
 }
 
-/// Warns if `cairn ls` would use another store in this environment.
-fn warn_of_other_store(used: &str) {
+/// Refuses the default address if `cairn ls` would use another store in this environment.
+fn check_aws_endpoint(settings: &StoreSettings) -> Result<(), Fatal> {
     // This command does not depend on the files, so a fault in them is not its concern.
     let profiles = AwsProfiles::read(None).unwrap_or_else(|_| AwsProfiles::of_variables());
     let Ok(Some(named)) = profiles.endpoint() else {
-        return;
+        return Ok(());
     };
-    if named
-        .trim_end_matches('/')
-        .replace("//localhost", "//127.0.0.1")
-        != used
-    {
-        console::notice(format_args!(
-            "cairn: warning: this command uses the store at {used}, although the AWS settings name {named}. Choose the store with --endpoint or CAIRN_ENDPOINT"
-        ));
+    let (named, usual) = (named.trim_end_matches('/'), &settings.endpoint.url);
+    if same_store::is_same_server(usual, named) {
+        return Ok(());
     }
+    Err(Fatal::new(
+        "the store is ambiguous",
+        format_args!(
+            "this command would use {usual}, but the AWS settings name {named}. Add --endpoint {named} or --endpoint {usual}, or set CAIRN_ENDPOINT"
+        ),
+    ))
 }
 
 /// Returns the options of a command line that the commands of an advice need too, as words for a shell.
 fn typed_options(args: &ConnectArgs) -> Vec<String> {
+    let inherited = InheritedOptions::of_process();
+    let cacert = text::setting("CAIRN_CACERT")
+        .ok()
+        .flatten()
+        .map(PathBuf::from);
     let options = [
         (
             "endpoint",
-            Some("CAIRN_ENDPOINT"),
             args.endpoint.as_ref().map(PathBuf::from),
+            inherited.endpoint,
         ),
-        ("dir", Some("CAIRN_DIR"), args.dir.clone()),
-        ("profile", None, args.profile.as_ref().map(PathBuf::from)),
-        ("cacert", Some("CAIRN_CACERT"), args.cacert.clone()),
+        ("dir", args.dir.clone(), inherited.dir),
+        ("profile", args.profile.as_ref().map(PathBuf::from), false),
+        ("cacert", args.cacert.clone(), args.cacert == cacert),
     ];
-    let typed = options.into_iter().filter_map(|(name, variable, value)| {
-        let value = value?;
-        let inherited = variable.and_then(|variable| text::setting(variable).ok().flatten());
-        let is_inherited =
-            inherited.is_some_and(|inherited| value.as_os_str() == inherited.as_str());
-        (!is_inherited).then(|| format!("--{name} {}", files::pasteable(&value)))
-    });
+    let typed = options
+        .into_iter()
+        .filter_map(|(name, value, is_inherited)| {
+            let value = value.filter(|_| !is_inherited)?;
+            Some(format!("--{name} {}", files::pasteable(&value)))
+        });
     typed.collect()
 }

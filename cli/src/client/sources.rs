@@ -1,7 +1,7 @@
 //! Decides where a command takes its endpoint and its credentials from. The decision reads no file and no variable.
 //!
-//! The object commands follow aws-cli. The other commands have scripts that depend on the default endpoint although the
-//! environment has AWS settings for another store, so they use those settings only if the alternative is to fail.
+//! The object commands follow aws-cli. The other commands often run beside AWS settings for another store, so they use those
+//! settings only if the alternative is to fail.
 
 /// How readily a command uses the settings of aws-cli. `--profile` always selects them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +22,15 @@ pub(super) struct Given {
     pub(super) dir: bool,
     /// The root variables, or `AWS_ACCESS_KEY_ID` with its secret.
     pub(super) key_variables: bool,
+    /// The identity in the AWS variables, if the directory comes from `CAIRN_DIR` and not from `--dir`.
+    pub(super) beside_dir_variable: Option<AwsIdentity>,
+}
+
+/// How the variables of AWS name an identity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum AwsIdentity {
+    AccessKey,
+    Profile,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,9 +46,11 @@ pub(super) enum EndpointFrom {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KeysFrom {
-    /// The profile of `--profile`.
+    /// The profile of `--profile` or `AWS_PROFILE`.
     Profile,
     Directory,
+    /// `AWS_ACCESS_KEY_ID` with its secret, although the root variables may be set.
+    AwsVariables,
     /// The root variables, or `AWS_ACCESS_KEY_ID` with its secret.
     KeyVariables,
     /// The key variables, a web identity, or the profile that the environment selects.
@@ -84,6 +95,18 @@ pub(super) fn choose(aws_use: AwsUse, given: Given) -> Sources {
     } else {
         EndpointFrom::Default
     };
+    // A user who names an identity must not act as root because of a variable that was exported earlier.
+    let (keys, aws) = match given.beside_dir_variable {
+        Some(AwsIdentity::AccessKey) if keys == KeysFrom::Directory => {
+            (KeysFrom::AwsVariables, aws)
+        }
+        Some(AwsIdentity::Profile)
+            if keys == KeysFrom::Directory && aws_use != AwsUse::OnRequest =>
+        {
+            (KeysFrom::Profile, AwsSettings::VariablesAndFiles)
+        }
+        Some(_) | None => (keys, aws),
+    };
     Sources {
         endpoint,
         keys,
@@ -103,6 +126,8 @@ mod tests {
         endpoint keys     | Option AwsChain VariablesAndFiles | Option KeyVariables Ignored       | Option KeyVariables Ignored
         dir               | Directory Directory Variables     | Directory Directory Ignored       | Directory Directory Ignored
         dir keys          | Directory Directory Variables     | Directory Directory Ignored       | Directory Directory Ignored
+        dir AWS_KEY       | Directory AwsVariables Variables  | Directory AwsVariables Ignored    | Directory AwsVariables Ignored
+        dir AWS_PROFILE   | Directory Profile VariablesAndFiles | Directory Profile VariablesAndFiles | Directory Directory Ignored
         dir endpoint      | Option Directory Variables        | Option Directory Ignored          | Option Directory Ignored
         profile           | Aws Profile VariablesAndFiles     | Aws Profile VariablesAndFiles     | Aws Profile VariablesAndFiles
         profile dir keys  | Aws Profile VariablesAndFiles     | Aws Profile VariablesAndFiles     | Aws Profile VariablesAndFiles
@@ -117,6 +142,11 @@ mod tests {
                 endpoint: cells[0].contains("endpoint"),
                 dir: cells[0].contains("dir"),
                 key_variables: cells[0].contains("keys"),
+                beside_dir_variable: match cells[0] {
+                    "dir AWS_KEY" => Some(AwsIdentity::AccessKey),
+                    "dir AWS_PROFILE" => Some(AwsIdentity::Profile),
+                    _ => None,
+                },
             };
             let uses = [
                 AwsUse::ByDefault,

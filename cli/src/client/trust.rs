@@ -6,6 +6,7 @@
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_host::text;
 use cairn_model::typed;
@@ -16,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use ureq::config::Config;
+use ureq::tls::{TlsConfig, TlsProvider};
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{
     Buffers, ConnectProxyConnector, ConnectionDetails, Connector, Either, LazyBuffers, NextTimeout,
@@ -54,6 +56,24 @@ fn system_roots() -> Option<PathBuf> {
             .find(|path| path.exists())
     };
     named.or_else(usual)
+}
+
+/// Returns a client for a question to one process, which accepts any certificate if `trust` is `None`.
+pub(crate) fn direct_agent(trust: Option<StoreTrust>, timeout: Duration) -> ureq::Agent {
+    let config = ureq::Agent::config_builder()
+        .http_status_as_error(false)
+        .max_redirects(0)
+        // The request must reach the port itself, not a proxy that the environment names.
+        .proxy(None)
+        .timeout_global(Some(timeout));
+    if let Some(trust) = trust {
+        return trust.agent(config.build());
+    }
+    let tls = TlsConfig::builder()
+        .provider(TlsProvider::Rustls)
+        .disable_verification(true)
+        .unversioned_rustls_crypto_provider(cairn_gateway::tls::provider());
+    config.tls_config(tls.build()).build().into()
 }
 
 /// The trusted certificates. An http endpoint has none.

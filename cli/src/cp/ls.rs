@@ -30,7 +30,7 @@ pub(crate) fn list(args: &LsArgs) -> Result<(), Fatal> {
     let mut is_empty = true;
     loop {
         let page = store
-            .page(&args.prefix, args.recursive, token.as_deref())
+            .page_with_as_of(&args.prefix, args.recursive, token.as_deref())
             .map_err(|error| fatal(&error))?;
         let lines = lines_of(&page.folders, &page.objects, args.json, args.human_readable);
         is_empty &= lines.is_empty();
@@ -82,16 +82,17 @@ pub(crate) fn lines_of(
         }
     });
     let objects = objects.iter().map(|one| {
+        let time = one.as_of.clone();
+        let time = time.unwrap_or_else(|| listed_time(&one.last_modified));
         if is_json {
             let document = json!({
-                "key": one.key, "size": one.size, "modified": one.last_modified,
+                "key": one.key, "size": one.size, "modified": time,
                 "etag": one.etag, "storage_class": one.storage_class,
             });
             document.to_string()
         } else {
             format!(
-                "{}\t{}\t{}",
-                listed_time(&one.last_modified),
+                "{time}\t{}\t{}",
                 SizeArgs::new(human_readable).format(one.size),
                 printable(&one.key)
             )
@@ -100,8 +101,8 @@ pub(crate) fn lines_of(
     folders.chain(objects).map(|line| line + "\n").collect()
 }
 
-/// Formats a time that a listing has cut to its second. People get it without the false fraction, so that it stands for the
-/// end of the second in `--as-of` and `--to`, and includes the write. Programs get the format of S3.
+/// Formats the `LastModified` of an object that no time selects, because its bucket keeps no past. S3 cuts this time to its
+/// second. People get it without the false fraction, and programs get the format of S3.
 pub(super) fn listed_time(time: &str) -> String {
     console::either(time.replace(".000Z", "Z"), time.to_owned())
 }

@@ -94,7 +94,6 @@ fn print_object(status: &ObjectStatus) {
     field("size", Some(exact_size(status.size)));
     field("modified", status.modified.as_ref());
     field("first written", status.last_modified.as_ref());
-    field("committed", status.committed.as_ref());
     field("etag", Some(&status.etag));
     field("content type", status.content_type.as_ref());
     field("storage class", Some(&status.storage_class));

@@ -4,7 +4,7 @@ use cairn_api::catalog::{CatalogEntry, CatalogPage};
 use cairn_objects::{Timestamp, VersionId};
 
 use crate::store::NO_HEADERS;
-use crate::{RemoteStore, Result, TransferError, escaped};
+use crate::{ObjectName, RemoteStore, Result, TransferError, escaped};
 
 /// The parameters of a search.
 #[derive(Clone, Debug, Default)]
@@ -34,17 +34,36 @@ pub(crate) fn with_fraction(last_modified: Timestamp, version_id: Option<&str>) 
     }
 }
 
-/// Gives a version the time that selects it, if the entry has only the `Last-Modified` of S3. Such entries come from
-/// backups and from releases before 0.5.
+/// Makes `modified` the time that selects the version, if the entry has the `Last-Modified` of S3 there. Such entries come
+/// from searches of the current objects, from backups and from releases before 0.5.
 pub fn show_commit_time(entry: &mut CatalogEntry) {
+    let of_id = || commit_time(entry.version_id.as_deref()).map(Timestamp::to_iso8601);
     if entry.last_modified.is_none()
-        && let Some(time) = commit_time(entry.version_id.as_deref())
+        && let Some(time) = entry.as_of.take().or_else(of_id)
     {
-        entry.last_modified = Some(std::mem::replace(&mut entry.modified, time.to_iso8601()));
+        entry.last_modified = Some(std::mem::replace(&mut entry.modified, time));
     }
 }
 
 impl RemoteStore<'_> {
+    /// Looks up the time that selects a version. Returns `None` if the store does not tell it to this user, or if the version
+    /// is not on the first page of the versions of its key.
+    pub(crate) fn selecting_time(
+        &self,
+        object: &ObjectName,
+        version_id: &str,
+    ) -> Option<Timestamp> {
+        let query = CatalogQuery::default()
+            .with("bucket", [&object.bucket])
+            .with("prefix", [&object.key])
+            .with("versions", [true]);
+        let mut entries = self.search(&query).ok()?.entries.into_iter();
+        let entry = entries.find(|entry| {
+            entry.key == object.key && entry.version_id.as_deref() == Some(version_id)
+        })?;
+        Timestamp::from_rfc3339(&entry.modified)
+    }
+
     /// Sends one request of a search.
     ///
     /// # Errors

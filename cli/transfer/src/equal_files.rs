@@ -1,9 +1,10 @@
 //! Remembers which files had the content of which ETags, so that the next run need not read them.
 //!
-//! The record is a sequence of hashes. A lost, shortened or damaged one only makes the next run compare again.
+//! The record is a sequence of hashes. A lost, shortened or damaged one only makes the next run compare again. The record also
+//! has the mount points within the folder, by which the next run recognises a missing disk.
 
 use std::collections::BTreeSet;
-use std::fs::{DirBuilder, Metadata};
+use std::fs::{DirBuilder, File, Metadata};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -19,6 +20,9 @@ use crate::files::sha256;
 const TICK_MILLIS: i64 = 20;
 const COARSE_TICK_MILLIS: i64 = 2_000;
 
+/// The types of tmpfs, ramfs and hugetlbfs. They write no page back, so a mapped file can change without new time stamps.
+const MEMORY_FILE_SYSTEMS: [u32; 3] = [0x0102_1994, 0x8584_58f6, 0x9584_58f6];
+
 /// The fact that a file in a certain state has the content of an ETag.
 pub(crate) struct EqualFile {
     hash: [u8; 32],
@@ -29,6 +33,8 @@ pub(crate) struct EqualFile {
 impl EqualFile {
     pub(crate) fn new(file: &Metadata, etag: &str) -> Self {
         let mut hash = Sha256::new();
+        // Facts that were recorded without a flush can be wrong, and must not match.
+        hash.update("flushed");
         for number in [file.dev(), file.ino(), file.len()] {
             hash.update(number.to_be_bytes());
         }
@@ -55,6 +61,10 @@ impl EqualFile {
                 .saturating_add(file.mtime_nsec() / 1_000_000 + tick),
         }
     }
+}
+
+fn mount_point_hash(folder: &str) -> [u8; 32] {
+    Sha256::of(format!("mount point {folder}"))
 }
 
 /// The record of one folder and one prefix.
@@ -89,10 +99,33 @@ impl EqualFiles {
         self.earlier.contains(&file.hash)
     }
 
-    pub(crate) fn insert(&self, file: &EqualFile) {
-        if file.settled_millis <= self.began_millis {
+    /// Writes back the dirty pages of a file before it is read for the record. A write through a memory mapping updates the
+    /// time stamps only if its page was clean, so a later change would otherwise go unnoticed.
+    pub(crate) fn flush(&self, path: &Path) {
+        // Opening a pipe would wait for a writer. The transfer reports a file that cannot be read, and a file system
+        // without `fdatasync` is read-only.
+        if self.path.is_some() && path.is_file() {
+            drop(File::open(path).and_then(|file| file.sync_data()));
+        }
+    }
+
+    /// Records a fact about the file at `path`, if every later change of the file will show in its state.
+    pub(crate) fn insert(&self, file: &EqualFile, path: &Path) {
+        let is_in_memory = || {
+            let found = rustix::fs::statfs(path);
+            found.is_ok_and(|found| MEMORY_FILE_SYSTEMS.contains(&(found.f_type as u32)))
+        };
+        if file.settled_millis <= self.began_millis && (self.contains(file) || !is_in_memory()) {
             lock(&self.current).insert(file.hash);
         }
+    }
+
+    pub(crate) fn had_mount_point(&self, folder: &str) -> bool {
+        self.earlier.contains(&mount_point_hash(folder))
+    }
+
+    pub(crate) fn insert_mount_point(&self, folder: &str) {
+        lock(&self.current).insert(mount_point_hash(folder));
     }
 
     pub(crate) fn save(&self) -> std::io::Result<()> {

@@ -81,9 +81,7 @@ impl TransferRun<'_> {
         };
         let surplus = copy.surplus_objects(&tree);
         copy.check_deletions(surplus.len())?;
-        if tree.sizes.is_empty() && !surplus.is_empty() {
-            copy.warn_of_empty_source(from.display(), surplus.len());
-        }
+        copy.check_local_source(&tree, &surplus)?;
         copy.each(&tree.sizes, |name| {
             let path = from.join(name);
             let listed = copy.objects.get(name);
@@ -94,6 +92,7 @@ impl TransferRun<'_> {
             {
                 return Ok(Some(equal));
             }
+            copy.equal.flush(&path);
             upload::file(
                 self,
                 &path,
@@ -282,8 +281,11 @@ impl<'a> FolderCopy<'a> {
             return Ok(None);
         };
         let fact = EqualFile::new(&file.opened, &listed.etag);
-        if !self.equal.contains(&fact) && !comparison::has_etag(&file, &listed.etag)? {
-            return Ok(None);
+        if !self.equal.contains(&fact) {
+            self.equal.flush(path);
+            if !comparison::has_etag(&file, &listed.etag)? {
+                return Ok(None);
+            }
         }
         self.run.progress.add(listed.size, 0);
         Ok(Some(fact))
@@ -303,7 +305,7 @@ impl<'a> FolderCopy<'a> {
                 Ok(equal) => {
                     progress.add_file();
                     if let Some(equal) = equal {
-                        self.equal.insert(&equal);
+                        self.equal.insert(&equal, &self.root.join(name));
                     }
                 }
                 Err(error) => progress.fail(&TransferError::new(self.prefix.joined(name), error)),

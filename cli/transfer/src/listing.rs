@@ -37,6 +37,8 @@ pub struct ListedObject {
     pub etag: String,
     /// When it was written.
     pub last_modified: String,
+    /// The time that selects the object in a read of the past, if the listing includes that time.
+    pub as_of: Option<String>,
     /// The storage class.
     #[serde(default)]
     pub storage_class: String,
@@ -158,6 +160,20 @@ impl RemoteStore<'_> {
         token: Option<&str>,
     ) -> Result<ListingPage> {
         self.page_with(NO_HEADERS, prefix, is_recursive, token)
+    }
+
+    /// Like [`Self::page`], with [`ListedObject::as_of`] if the store is Cairn and the bucket has versioning.
+    ///
+    /// # Errors
+    /// As [`Self::page`].
+    pub fn page_with_as_of(
+        &self,
+        prefix: &ObjectName,
+        is_recursive: bool,
+        token: Option<&str>,
+    ) -> Result<ListingPage> {
+        let headers = HeaderList::from([("prefer".into(), "cairn-as-of-times".into())]);
+        self.page_with(&headers, prefix, is_recursive, token)
     }
 
     pub(crate) fn page_with(

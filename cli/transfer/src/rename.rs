@@ -75,7 +75,7 @@ impl MoveOrder<'_> {
         self.from.check_is_object()?;
         let name = self.from.key.rsplit('/').next().unwrap_or_default();
         let to = self.to.joined(if self.to.is_folder() { name } else { "" });
-        self.warn_of_folder();
+        self.check_is_no_folder()?;
         let error = match step(&to) {
             Ok(replaced) => {
                 let from = self.from.clone();
@@ -92,10 +92,11 @@ impl MoveOrder<'_> {
         Err(TransferError::new(&self.from, why))
     }
 
-    /// Warns if the new name is also that of a folder, because `mv` of a shell would move the object into the folder.
-    fn warn_of_folder(&self) {
-        if self.to.is_folder() {
-            return;
+    /// Refuses a new name that is also that of a folder. `mv` of a shell would move the object into the folder, so a loop over
+    /// several objects would replace each with the next.
+    fn check_is_no_folder(&self) -> Result<()> {
+        if self.to.is_folder() || !self.overwrites {
+            return Ok(());
         }
         let (to, folder) = (&self.to, self.to.as_folder());
         let (bucket, prefix) = (escaped(&folder.bucket), escaped(&folder.key));
@@ -104,11 +105,13 @@ impl MoveOrder<'_> {
         let listed = self.store.send_at_most(1, "GET", &path, NO_HEADERS, &[]);
         let listed = listed.and_then(|answer| answer.document::<KeyCount>("ListBucketResult"));
         if listed.is_ok_and(|listed| listed.key_count > 0) {
-            self.store.output.note(&format!(
-                "warning: {to} becomes the name of the object, although it is also a folder. To move an object into the \
-                 folder, write {folder}"
-            ));
+            let why = format!(
+                "this is a folder, so nothing was moved. To move the object into the folder, write {folder}. To give the \
+                 object the folder's name, add --no-clobber"
+            );
+            return Err(TransferError::new(to, why));
         }
+        Ok(())
     }
 
     /// Returns whether an object was replaced. Stores below feature level 24 do not tell.

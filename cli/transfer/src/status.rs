@@ -30,14 +30,11 @@ pub struct ObjectStatus {
     pub key: String,
     /// The length in bytes.
     pub size: u64,
-    /// When it was written. For a version that was asked for by its ID or by a time, this is the time of its commit.
+    /// When it was written. For a version, this is the time that selects it in a read of the past.
     pub modified: Option<String>,
-    /// The `Last-Modified` of S3, if `modified` is the time of a later commit.
+    /// The `Last-Modified` of S3, if that lies before the second of `modified`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_modified: Option<String>,
-    /// The time of the commit, which selects the version, if `modified` is the earlier time of an imported or renamed object.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub committed: Option<String>,
     /// The ETag, without quotes.
     pub etag: String,
     /// The content type.
@@ -84,7 +81,18 @@ impl TransferRun<'_> {
             .get("last-modified")
             .and_then(|text| Timestamp::from_http_date(text))
             .map(|time| with_fraction(time, version_id.as_deref()));
-        let modified = commit_time(self.store.asked_version(version_id.as_deref())).or(written);
+        let committed = commit_time(version_id.as_deref());
+        // The null version has no time in its ID, and no read of the past accepts the time of a commit in a live import.
+        let looked_up = version_id
+            .as_deref()
+            .filter(|_| committed != written)
+            .and_then(|id| self.store.selecting_time(object, id));
+        let selecting = looked_up.or(committed);
+        let modified = match (selecting, &version_id) {
+            // A time without a fraction stands for the end of its second, and so includes the write.
+            (None, Some(_)) => written.map(|time| time.to_iso8601().replace(".000Z", "Z")),
+            (Some(_), _) | (None, None) => selecting.or(written).map(Timestamp::to_iso8601),
+        };
         let of_customer = headers
             .contains_key(CUSTOMER_ALGORITHM)
             .then(|| "SSE-C".to_owned());
@@ -92,12 +100,9 @@ impl TransferRun<'_> {
             bucket: object.bucket.clone(),
             key: object.key.clone(),
             size: head.size,
-            modified: modified.map(Timestamp::to_iso8601),
+            modified,
             last_modified: written
-                .filter(|_| written != modified)
-                .map(Timestamp::to_iso8601),
-            committed: commit_time(version_id.as_deref())
-                .filter(|time| Some(*time) != modified)
+                .filter(|written| selecting.is_some_and(|time| time.whole_second() != written.whole_second()))
                 .map(Timestamp::to_iso8601),
             etag: head.etag,
             content_type: headers.remove(CONTENT_TYPE),

@@ -2,6 +2,7 @@
 
 mod fake_store;
 mod history;
+mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -321,12 +322,9 @@ fn an_upload_does_what_its_dry_run_names_and_deletes_nothing_after_a_failure() {
         let bucket = scene.bucket();
         let is_certain = bucket.foresees && bucket.quota.is_none() && !has_lost;
         assert!(done.was_foreseen || !is_certain, "seed {seed}: {done:?}");
-        let has_warned = done
-            .notes
-            .iter()
-            .any(|note| note.contains("has no files to copy"));
+        let may_empty = scene.options.deletions_max.is_some();
         assert!(
-            done.totals.deleted == 0 || has_warned == is_empty,
+            done.totals.deleted == 0 || !is_empty || may_empty,
             "seed {seed}: {done:?}"
         );
         done

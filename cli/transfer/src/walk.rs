@@ -37,6 +37,8 @@ impl FileIdentity {
 #[derive(Default)]
 pub(crate) struct LocalTree {
     pub(crate) sizes: BTreeMap<String, u64>,
+    /// The folders that are on another file system than their parents. The empty name is that of the folder itself.
+    pub(crate) mount_points: BTreeSet<String>,
     /// Links that were not followed, and the partial files of downloads.
     skipped: BTreeSet<String>,
 }
@@ -54,13 +56,21 @@ impl LocalTree {
         filter: &NameFilter,
         links: LinkRule,
     ) -> Result<Self> {
+        let top = FileIdentity::of(&root.metadata().map_err(about(root))?);
         let mut walk = Walk {
             run,
             filter,
             links,
-            above: vec![FileIdentity::of(&root.metadata().map_err(about(root))?)],
+            above: vec![top],
             tree: Self::default(),
         };
+        if root
+            .join("..")
+            .metadata()
+            .is_ok_and(|parent| parent.dev() != top.device)
+        {
+            walk.tree.mount_points.insert(String::new());
+        }
         walk.folder(root, "").map_err(about(root))?;
         Ok(walk.tree)
     }
@@ -147,6 +157,13 @@ impl Walk<'_> {
             );
             self.tree.skipped.insert(name);
         } else if is_folder {
+            if self
+                .above
+                .last()
+                .is_some_and(|parent| parent.device != found.dev())
+            {
+                self.tree.mount_points.insert(name.clone());
+            }
             self.above.push(FileIdentity::of(&found));
             let read = self.folder(&path, &format!("{name}/"));
             self.above.pop();

@@ -16,9 +16,7 @@ const VERDICT: &str = "x-cairn-data";
 
 /// Whether the request asks for the check.
 pub(super) fn is_wanted(call: &Call) -> bool {
-    let lines = call.head.headers().get_all("prefer").iter();
-    let mut preferences = lines.flat_map(|line| line.to_str().unwrap_or_default().split(','));
-    preferences.any(|one| one.trim().eq_ignore_ascii_case(PREFERENCE))
+    call.prefers(PREFERENCE)
 }
 
 /// Adds the verdict on an object to the response to a HEAD.

@@ -192,7 +192,7 @@ pub struct BucketSnapshotVersion {
     pub size: u64,
     /// The ETag, without quotes.
     pub etag: String,
-    /// `Last-Modified`.
+    /// The time of the commit, which selects the version in a read of the past. The null version has its `Last-Modified`.
     #[schema(format = DateTime)]
     pub modified: String,
 }

@@ -23,6 +23,11 @@ pub struct CatalogEntry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub last_modified: Option<String>,
+    /// The time that selects the object in a read of the past or a restore. It is present without `versions` and `as_of`, if
+    /// the bucket has versioning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub as_of: Option<String>,
     /// The ETag. A delete marker has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,

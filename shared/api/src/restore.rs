@@ -15,6 +15,9 @@ pub struct Restoration {
     /// The prefix of the keys to restore.
     #[serde(default)]
     pub prefix: String,
+    /// Whether a prefix without a slash at its end may select more than the folder or the object with its name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub plain_prefix: bool,
     /// `next` of the previous response.
     #[serde(default)]
     pub after: String,
@@ -37,7 +40,7 @@ pub struct Restored {
     /// What to send as `after` to continue. It is null in the last part.
     #[schema(required)]
     pub next: Option<String>,
-    /// Only in the first part: a warning if the prefix matches nothing, or more than a folder.
+    /// Only in the first part: a warning if the prefix matches nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }

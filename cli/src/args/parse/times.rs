@@ -16,7 +16,7 @@ pub(crate) fn duration(text: &str) -> Result<u64, String> {
 /// Parses a duration, and returns its seconds. A number alone counts units of `unit` seconds.
 pub(crate) fn duration_in(text: &str, unit: u64) -> Result<u64, String> {
     let seconds = typed::seconds(text, unit)?;
-    warn_of_months(text);
+    refuse_months(text)?;
     Ok(seconds)
 }
 
@@ -69,21 +69,37 @@ fn now() -> Timestamp {
 
 fn read(text: &str, now: Timestamp, direction: Direction) -> Result<String, String> {
     let time = typed_time::read(text, now, direction)?;
-    warn_of_months(text.strip_prefix("in ").unwrap_or(text));
+    refuse_months(text)?;
     Ok(time)
 }
 
-fn warn_of_months(text: &str) {
+/// A retention of `6M` that is read as six minutes deletes what was meant to be kept for half a year.
+fn refuse_months(text: &str) -> Result<(), String> {
     if typed::could_mean_months(text) {
-        console::notice(format_args!(
-            "cairn: warning: the M in {text} is read as minutes. Write m for minutes, or 30d for a month"
-        ));
+        return Err(
+            "M is ambiguous, as it could mean minutes or months: write 30d for a month, or 1m for a minute"
+                .to_owned(),
+        );
     }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_capital_m_is_refused_in_durations_and_times() {
+        for refused in [
+            duration("6M").err(),
+            time("6M ago").err(),
+            expiry("in 6M").err(),
+        ] {
+            assert!(refused.unwrap().contains("30d for a month"));
+        }
+        assert_eq!(duration("6m"), Ok(360));
+        assert!(time("Mon, 02 Mar 2026 12:00:00 GMT").is_ok());
+    }
 
     #[test]
     fn a_small_number_is_a_time_only_where_any_number_is() {

@@ -10,6 +10,11 @@ use crate::removal::DeletionTarget;
 use crate::walk::{FileIdentity, LinkRule, LocalTree, folders_of};
 use crate::{Result, TransferError};
 
+/// Whether there are other files than those that a check of the file system has put into `lost+found`.
+fn has_user_files<'a>(mut names: impl Iterator<Item = &'a String>) -> bool {
+    names.any(|name| !name.starts_with("lost+found/"))
+}
+
 impl FolderCopy<'_> {
     /// After a failure, a listing can be incomplete, or the old name of a renamed file can be its only copy.
     pub(super) fn may_delete(&self) -> bool {
@@ -31,9 +36,11 @@ impl FolderCopy<'_> {
         }
     }
 
-    /// Refuses a download that would empty the folder because its source has no files, as with swapped arguments.
+    /// Refuses a download that would empty the folder because its source has no files, as with swapped arguments. Not even
+    /// `--max-delete` allows that for a prefix without objects, because scripts pass the option as a general limit.
     pub(super) fn check_source(&self, surplus: usize) -> Result<()> {
-        if self.run.failures() > 0 || self.included_files().next().is_some() {
+        let names = self.included_files().map(|(name, _)| name);
+        if self.run.failures() > 0 || has_user_files(names) {
             return Ok(());
         }
         if !self
@@ -41,10 +48,7 @@ impl FolderCopy<'_> {
             .iter()
             .all(|(name, object)| marks_folder(name, object))
         {
-            if surplus > 0 {
-                self.warn_of_empty_source(&self.prefix, surplus);
-            }
-            return Ok(());
+            return self.check_empty_source(&self.prefix, surplus);
         }
         let why = if !self.objects.keys().all(String::is_empty) {
             "it has only empty folders"
@@ -54,7 +58,10 @@ impl FolderCopy<'_> {
             "no object has this prefix"
         };
         if surplus > 0 {
-            let why = format!("{why}, so nothing is deleted");
+            let why = format!(
+                "{why}, so nothing is deleted. Check the order of the arguments, or empty {} with rm",
+                self.root.display()
+            );
             return Err(TransferError::new(&self.prefix, why));
         }
         self.run
@@ -64,11 +71,56 @@ impl FolderCopy<'_> {
         Ok(())
     }
 
+    /// Refuses an upload that would delete objects only because a disk is not mounted.
+    pub(super) fn check_local_source(
+        &self,
+        tree: &LocalTree,
+        surplus: &[DeletionTarget],
+    ) -> Result<()> {
+        if !has_user_files(tree.sizes.keys()) {
+            self.check_empty_source(self.root.display(), surplus.len())?;
+        }
+        for folder in &tree.mount_points {
+            self.equal.insert_mount_point(folder);
+        }
+        let folders: BTreeSet<&str> = self
+            .objects
+            .keys()
+            .flat_map(|name| folders_of(name))
+            .collect();
+        let unmounted = folders.into_iter().chain([""]).filter(|folder| {
+            !tree.mount_points.contains(*folder) && self.equal.had_mount_point(folder)
+        });
+        for folder in unmounted {
+            let prefix = self.prefix.joined(folder).as_folder();
+            if surplus
+                .iter()
+                .any(|target| target.object.key.starts_with(&prefix.key))
+            {
+                let why = "an earlier sync found a file system mounted here, which is missing now";
+                self.require_max_delete(self.root.join(folder).display(), why, surplus.len())?;
+            } else {
+                // A run without --delete must not make the next run forget the disk.
+                self.equal.insert_mount_point(folder);
+            }
+        }
+        Ok(())
+    }
+
     /// The mount point of a missing disk looks like a folder that was emptied on purpose.
-    pub(super) fn warn_of_empty_source(&self, source: impl Display, surplus: usize) {
-        self.run.store.output.note(&format!(
-            "warning: {source} has no files to copy, so --delete removes all {surplus} at the destination. --max-delete guards against that"
-        ));
+    fn check_empty_source(&self, source: impl Display, surplus: usize) -> Result<()> {
+        self.require_max_delete(source, "it has no files to copy", surplus)
+    }
+
+    /// Refuses doubtful deletions unless the user has named a limit, which [`Self::check_deletions`] enforces.
+    fn require_max_delete(&self, source: impl Display, why: &str, surplus: usize) -> Result<()> {
+        if surplus == 0 || self.options.deletions_max.is_some() {
+            return Ok(());
+        }
+        let why = format!(
+            "{why}, so nothing is copied or deleted. To delete {surplus} at the destination anyway, add --max-delete {surplus}"
+        );
+        Err(TransferError::new(source, why))
     }
 
     /// Returns the objects that are to be deleted. There are none unless both sides are known completely.

@@ -184,13 +184,18 @@ fn the_dry_run_of_an_object_names_what_the_rename_does() {
 }
 
 #[test]
-fn a_new_name_that_is_also_a_folder_gets_a_warning_and_is_taken() {
-    for (to, key, warns) in [("q", "q", true), ("q/", "q/x", false), ("r", "r", false)] {
+fn a_new_name_that_is_also_a_folder_needs_no_clobber() {
+    for (to, overwrites, key) in [
+        ("q", true, None),
+        ("q", false, Some("q")),
+        ("q/", true, Some("q/x")),
+        ("r", true, Some("r")),
+    ] {
         let (bucket, notes) = (Bucket::with(["x", "q/y", "r2"]), Notes::default());
         let store = RemoteStore::new(&bucket, &notes, StoreOptions::default());
-        let moved = order(&store, "x", to, true).rename_object().unwrap();
-        assert_eq!(moved.to.key, key);
-        let said = notes.0.lock().unwrap().concat();
-        assert_eq!(said.contains("write s3://b/"), warns, "{said}");
+        match order(&store, "x", to, overwrites).rename_object() {
+            Ok(moved) => assert_eq!(Some(moved.to.key.as_str()), key),
+            Err(error) => assert!(key.is_none() && error.to_string().contains("write s3://b/q/")),
+        }
     }
 }

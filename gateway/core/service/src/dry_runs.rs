@@ -17,6 +17,37 @@ use crate::listings::ListObjects;
 use crate::objects::{DeleteObject, Version};
 use crate::{BucketAccess, Service};
 
+/// A listing of this many names with a delimiter has a neighbour if there is one: only the object and the folder with the
+/// name of the prefix can come before it.
+pub const NAMES_FOR_NEIGHBOUR: u32 = 3;
+
+fn is_folder(prefix: &str) -> bool {
+    prefix.is_empty() || prefix.ends_with('/')
+}
+
+/// Refuses a prefix that looks like the name of a folder or an object, but selects others too. `names` are the first keys and
+/// common prefixes of its listing with the delimiter `/`. The folder need not exist, because a folder vanishes with its last object.
+///
+/// # Errors
+/// `InvalidArgument`, with both ways to say what is meant.
+pub fn refuse_neighbours(prefix: &str, names: &[String]) -> Result<(), S3Error> {
+    let folder = format!("{prefix}/");
+    let neighbour = names
+        .iter()
+        .find(|name| *name != prefix && **name != folder);
+    match neighbour {
+        Some(neighbour) if !is_folder(prefix) => Err(S3Error::because(
+            Code::InvalidArgument,
+            format!(
+                "The prefix {prefix:?} also selects {neighbour:?}, so nothing was changed. Write {folder:?} to select only \
+                 the folder. To select every key that begins with {prefix:?}, add --plain-prefix (\"plain_prefix\": true in \
+                 the JSON API)."
+            ),
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
 impl Service {
     /// Checks a deletion of the object or version `row`. `snapshots` are those of the bucket, the oldest first.
     ///
@@ -153,8 +184,27 @@ impl Service {
         }
     }
 
-    /// Returns a warning if a prefix selects nothing, or selects more than the folder or the object with its name. The caller
-    /// has authorized the listing `of`. A listing that fails gives no warning.
+    /// Refuses the prefix of a change if it has no slash at its end, and selects more than the folder or the object with its
+    /// name. The refusal is only for a user who is authorized for the listing `of`.
+    ///
+    /// # Errors
+    /// Those of [`refuse_neighbours`] and of the listing.
+    #[boxed]
+    pub async fn check_prefix(
+        &self,
+        access: &BucketAccess,
+        prefix: &str,
+        of: Listed,
+    ) -> Result<(), S3Error> {
+        if is_folder(prefix) {
+            return Ok(());
+        }
+        let names = self.first_names(&access.for_store(), prefix, of).await?;
+        refuse_neighbours(prefix, &names)
+    }
+
+    /// Returns a warning if a prefix selects nothing. The caller has authorized the listing `of`. A listing that fails gives
+    /// no warning.
     #[boxed]
     pub async fn prefix_warning(
         &self,
@@ -165,37 +215,28 @@ impl Service {
         if prefix.is_empty() {
             return None;
         }
-        let list = ListObjects {
-            prefix,
-            delimiter: Some("/"),
-            after: "",
-            limit: 3,
-            as_of: None,
-            sent: ListParameters::All,
-        };
-        let names = self.first_names(&access.for_store(), list, of).await.ok()?;
-        let folder = format!("{prefix}/");
-        if names.is_empty() {
-            return Some(format!("No key begins with {prefix:?}."));
-        }
-        let other = names
-            .iter()
-            .find(|name| *name != prefix && **name != folder)?;
-        (!prefix.ends_with('/')).then(|| {
-            format!("The prefix {prefix:?} also selects {other:?}. Write {folder:?} to select only a folder.")
-        })
+        let names = self.first_names(&access.for_store(), prefix, of).await;
+        let is_unused = names.is_ok_and(|names| names.is_empty());
+        is_unused.then(|| format!("No key begins with {prefix:?}."))
     }
 
-    /// Returns the keys and common prefixes of a page.
+    /// Returns the first keys and common prefixes that begin with `prefix`.
     async fn first_names(
         &self,
         access: &BucketAccess,
-        list: ListObjects<'_>,
+        prefix: &str,
         of: Listed,
     ) -> Result<Vec<String>, S3Error> {
         let mut names = Vec::new();
-        for after in ["", list.prefix] {
-            let list = ListObjects { after, ..list };
+        for after in ["", prefix] {
+            let list = ListObjects {
+                prefix,
+                delimiter: Some("/"),
+                after,
+                limit: NAMES_FOR_NEIGHBOUR,
+                as_of: None,
+                sent: ListParameters::All,
+            };
             if matches!(of, Listed::Objects) {
                 let page = self.list_objects(access, list).await?;
                 names.extend(page.objects.decode()?.map(|one| one.key.to_owned()));
@@ -211,7 +252,7 @@ impl Service {
                 names.extend(page.common_prefixes);
             }
             // The versions of that object can fill the first page.
-            if !names.iter().any(|name| name == list.prefix) {
+            if !names.iter().any(|name| name == prefix) {
                 break;
             }
         }

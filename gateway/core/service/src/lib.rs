@@ -50,7 +50,7 @@ pub mod commits;
 pub mod copies;
 pub mod crypto;
 pub mod document_lease;
-mod dry_runs;
+pub mod dry_runs;
 #[cfg(test)]
 mod fixture;
 pub mod heard_sites;

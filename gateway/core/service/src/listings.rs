@@ -134,7 +134,8 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::list_objects`].
-    pub(crate) async fn list_commits(
+    #[boxed]
+    pub async fn list_commits(
         &self,
         access: &BucketAccess,
         list: ListObjects<'_>,

@@ -65,10 +65,12 @@ fn difference(row: &wire::DifferingKey) -> BucketSnapshotDifference {
 }
 
 fn version(row: &wire::ListedVersion) -> BucketSnapshotVersion {
+    let id = VersionId::of_row(row.versioned, &row.version);
+    let written = Timestamp::from_millis(row.modified_ms);
     BucketSnapshotVersion {
-        version_id: VersionId::of_row(row.versioned, &row.version).to_string(),
+        version_id: id.to_string(),
         size: row.length,
         etag: row.etag.clone(),
-        modified: Timestamp::from_millis(row.modified_ms).to_iso8601(),
+        modified: id.commit_time().unwrap_or(written).to_iso8601(),
     }
 }

@@ -90,6 +90,8 @@ impl SearchCall<'_> {
             size: entry.length,
             modified,
             last_modified,
+            as_of: (!self.request.shows_versions() && entry.as_of_ms != 0)
+                .then(|| Timestamp::from_millis(entry.as_of_ms).to_iso8601()),
             etag: is_object.then(|| entry.etag.clone()),
             storage_class: is_object
                 .then(|| storage_classes::shown(&entry.storage_class).to_owned()),

@@ -86,6 +86,8 @@ fn listed(bucket: &str, object: ListedObject<'_>, is_marker: bool, is_version: b
     if is_version {
         entry["modified"] = object.last_modified.to_iso8601().into();
         entry["last_modified"] = entry["modified"].clone();
+    } else {
+        entry["as_of"] = object.last_modified.to_iso8601().into();
     }
     if !is_marker {
         entry["etag"] = object.etag.into();

@@ -25,6 +25,7 @@ use cairn_model::limits::{CHUNK_LEN_DEFAULT, LIST_KEYS_MAX};
 use cairn_s3::{BucketName, Code, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::access::{BucketRequest, Entry};
+use cairn_service::dry_runs::{NAMES_FOR_NEIGHBOUR, refuse_neighbours};
 use cairn_wire::metadata as wire;
 use cairn_world::lock;
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,9 @@ struct Specification {
     /// A key of the backup, or else the beginning of keys.
     #[serde(default)]
     prefix: String,
+    /// Whether the prefix is meant to select more than a folder. Only the submission reads this, so it is not stored.
+    #[serde(default, skip_serializing)]
+    plain_prefix: bool,
     /// The destination, if it is another bucket.
     #[serde(default)]
     to: String,
@@ -146,6 +150,31 @@ impl Specification {
             page.truncated = false;
         }
         Ok(page)
+    }
+
+    /// Refuses a prefix that selects nothing in the backup, or the neighbours of a folder.
+    async fn check_prefix(&self, backup: &BackupContents, bucket: u64) -> Result<(), S3Error> {
+        let query = wire::ListVersions {
+            bucket,
+            prefix: self.prefix.clone().into(),
+            delimiter: "/".into(),
+            limit: NAMES_FOR_NEIGHBOUR,
+            ..Default::default()
+        };
+        let page = backup.store.versions(query).await?;
+        let keys = page.versions.iter().map(|version| &version.key);
+        let names: Vec<String> = keys
+            .chain(&page.common_prefixes)
+            .map(|name| String::from_utf8_lossy(name).into_owned())
+            .collect();
+        if names.is_empty() {
+            return Err(self.not_found(backup));
+        }
+        // The key of an object selects only that object.
+        if self.plain_prefix || names.contains(&self.prefix) {
+            return Ok(());
+        }
+        refuse_neighbours(&self.prefix, &names)
     }
 
     /// Refuses to give objects to another account than their owner. Only the root user may fetch them into a bucket of its own.
@@ -382,14 +411,7 @@ impl Kind for Recovery {
             .await
             .map_err(job_error)?;
         let (original, _) = asked.original(&backup).await?;
-        if asked
-            .keys(&backup, original.id, "")
-            .await?
-            .versions
-            .is_empty()
-        {
-            return Err(asked.not_found(&backup));
-        }
+        asked.check_prefix(&backup, original.id).await?;
         let existing = service.bucket(&to).await?;
         asked
             .check_destination(service, submission.origin, &original, existing.as_ref())

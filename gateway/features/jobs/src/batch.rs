@@ -134,12 +134,18 @@ impl<S: Specified> Kind for BatchKind<S> {
             BucketName::parse(specification.objects().bucket())?;
         }
         specification.check(service, submission.origin).await?;
+        let selected = specification.selects();
         let objects = specification.objects_mut();
         let data = objects.prepare(service, submission.origin).await?;
         // Only a verification of the current objects fetches what a live import has not copied.
         if S::WRITES || objects.versions != Versions::Current {
             let access = objects.access(service, submission.origin).await?;
             service.require_imported(access.bucket(), "the job").await?;
+            if S::WRITES && !objects.plain_prefix {
+                service
+                    .check_prefix(&access, &objects.prefix, selected)
+                    .await?;
+            }
         }
         Prepared::of(data, &specification)
     }

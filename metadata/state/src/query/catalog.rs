@@ -7,7 +7,6 @@ use std::ops::{Bound, ControlFlow};
 
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
-use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::object::ObjectKey;
 use crate::keyspace::object_details::RowDetails;
 use bytes::Bytes;
@@ -15,7 +14,7 @@ use cairn_model::bucket_snapshot::GONE_MS;
 use cairn_model::limits;
 use cairn_wire::metadata::{
     CatalogAnswer, CatalogPlace, DescribeObjects, DescribedObject, DescribedObjects, FindObjects,
-    ListObjects, ListVersions, Versioning,
+    ListObjects, ListVersions,
 };
 
 use self::filter::RowFilter;
@@ -24,6 +23,7 @@ use crate::apply::ApplyError;
 use crate::query::listing::not_before;
 use crate::query::past::{Keys, PastState};
 use crate::query::version_list::Versions;
+use crate::query::versions::KnownPast;
 use crate::query::{QueryError, Rows, bucket_snapshots, objects, versions};
 
 /// The sums and the best matches of the next rows.
@@ -58,9 +58,7 @@ pub(crate) fn find(rows: &Rows<'_>, query: &FindObjects) -> Result<CatalogAnswer
         scan_current(rows, from, &mut page)?;
     }
     let mut answer = page.finish()?;
-    if query.versions || query.as_of_ms.is_some() {
-        move_times_into_history(rows, query.bucket, &mut answer)?;
-    }
+    move_times_into_history(rows, query, &mut answer)?;
     Ok(answer)
 }
 
@@ -68,23 +66,26 @@ pub(crate) fn find(rows: &Rows<'_>, query: &FindObjects) -> Result<CatalogAnswer
 /// gets the end of the period as its time, if the version was still the newest then. Otherwise no time selects it.
 fn move_times_into_history(
     rows: &Rows<'_>,
-    bucket: u64,
+    query: &FindObjects,
     answer: &mut CatalogAnswer,
 ) -> Result<(), ApplyError> {
-    let bucket = rows.get(&BucketKey(bucket))?;
-    let Some(bucket) = bucket.filter(|row| row.versioning() == Versioning::Enabled) else {
-        return Ok(());
-    };
-    let now_ms = rows.get(&CountersKey)?.unwrap_or_default().time_ms;
+    let past = KnownPast::if_versioned(rows, query.bucket)?;
     let undecided = answer.undecided.iter_mut();
     let undecided = undecided.filter_map(|undecided| undecided.entry.as_mut());
     for entry in answer.entries.iter_mut().chain(undecided) {
-        let earliest_ms = versions::earliest(rows, &bucket, entry.as_of_ms)?;
-        if (1..=now_ms).contains(&earliest_ms)
-            && versions::as_of(rows, bucket.id, entry.rank().key.as_bytes(), earliest_ms)?
+        let Some(past) = &past else {
+            // Without versioning, the time of a commit matters only in a list of versions.
+            if !query.versions && query.as_of_ms.is_none() {
+                entry.as_of_ms = 0;
+            }
+            continue;
+        };
+        let time_ms = past.selecting_ms(entry.as_of_ms);
+        if time_ms != entry.as_of_ms
+            && versions::as_of(rows, query.bucket, entry.rank().key.as_bytes(), time_ms)?
                 .is_some_and(|row| row.version == entry.version)
         {
-            entry.as_of_ms = earliest_ms;
+            entry.as_of_ms = time_ms;
         }
     }
     Ok(())

@@ -12,6 +12,7 @@ use cairn_store::prefix_end;
 use cairn_wire::listing::{Listed, ObjectList};
 use cairn_wire::metadata::{BucketsAnswer, ListAnswer, ListBuckets, ListObjects};
 
+use super::versions::KnownPast;
 use super::{QueryError, Rows, page_size};
 use crate::apply::ApplyError;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
@@ -31,6 +32,7 @@ pub(crate) fn objects(rows: &Rows<'_>, query: &ListObjects) -> Result<ListAnswer
     let within = ObjectKey::keys_with(query.bucket, &query.prefix);
     let mut filling = Filling {
         query,
+        times: ListedTimes::of(rows, query)?,
         limit,
         objects: ObjectList::default(),
         groups: Vec::new(),
@@ -90,6 +92,7 @@ enum Last {
 /// A page that is being filled.
 struct Filling<'a> {
     query: &'a ListObjects,
+    times: ListedTimes,
     limit: usize,
     objects: ObjectList,
     groups: Vec<Bytes>,
@@ -136,11 +139,7 @@ impl Filling<'_> {
             self.last_text.clear();
             self.last_text.extend_from_slice(group);
         } else {
-            let mut row = ListedRow::of(value)?;
-            if self.query.commit_times {
-                row.original_ms = 0;
-                row.kept_ms = 0;
-            }
+            let row = self.times.apply(ListedRow::of(value)?);
             self.objects.push(&listed(&self.key, row));
             self.last = Last::Key;
             std::mem::swap(&mut self.last_text, &mut self.key);
@@ -220,6 +219,33 @@ pub(super) fn listed<'a>(key: &'a [u8], row: ListedRow<'a>) -> Listed<&'a [u8]> 
         checksum_algorithm: row.checksum_algorithm,
         checksum_composite: row.checksum_composite,
         owner: row.owner,
+    }
+}
+
+/// Which time a listing shows for an object.
+pub(super) enum ListedTimes {
+    LastModified,
+    /// The time of the commit. In a versioned bucket, it is moved to the first time that a read of the past accepts.
+    Commits(Option<KnownPast>),
+}
+
+impl ListedTimes {
+    pub(super) fn of(rows: &Rows<'_>, query: &ListObjects) -> Result<Self, ApplyError> {
+        if query.commit_times {
+            KnownPast::if_versioned(rows, query.bucket).map(Self::Commits)
+        } else {
+            Ok(Self::LastModified)
+        }
+    }
+
+    pub(super) fn apply<'a>(&self, mut row: ListedRow<'a>) -> ListedRow<'a> {
+        if let Self::Commits(past) = self {
+            (row.original_ms, row.kept_ms) = (0, 0);
+            if let Some(past) = past {
+                row.modified_ms = past.selecting_ms(row.modified_ms);
+            }
+        }
+        row
     }
 }
 

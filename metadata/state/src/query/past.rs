@@ -17,7 +17,7 @@ use cairn_wire::listing::ObjectList;
 use cairn_wire::metadata::{BucketSnapshotId, ListAnswer, ListObjects};
 
 use super::bucket_snapshots::{self, BucketSnapshotBorder};
-use super::listing::{self, PASSED_OVER, group_of, listed};
+use super::listing::{self, ListedTimes, PASSED_OVER, group_of, listed};
 use super::moment::Moment;
 use super::version_rows::{Places, VersionRows, after_entry, at_key};
 use super::{QueryError, Rows, page_size, versions};
@@ -91,6 +91,7 @@ fn page_of(
     if limit == 0 {
         return Ok(answer);
     }
+    let times = ListedTimes::of(rows, query)?;
     let mut objects = ObjectList::default();
     let mut keys = Keys::open(rows, query, state);
     let mut is_first = true;
@@ -117,7 +118,7 @@ fn page_of(
             }
             None => {
                 let row = ListedRow::of(&value).map_err(ApplyError::from)?;
-                objects.push(&listed(&key, row));
+                objects.push(&listed(&key, times.apply(row)));
                 key.into()
             }
         };

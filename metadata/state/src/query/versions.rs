@@ -9,7 +9,7 @@ use cairn_wire::metadata::{Bucket, FindVersion, FoundAnswer, Versioning};
 use super::moment::Moment;
 use super::{QueryError, Rows, bucket_snapshots, objects};
 use crate::apply::ApplyError;
-use crate::keyspace::bucket::BucketSettingKey;
+use crate::keyspace::bucket::{BucketKey, BucketSettingKey};
 use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::version::{NullVersionKey, VersionKey};
@@ -142,27 +142,62 @@ fn completed(
     Ok(None)
 }
 
-/// Returns 0 if the bucket knows its state at a point in time. Otherwise returns the first time at
-/// which it does, which is the present for a bucket that does not keep versions.
-pub(super) fn earliest(rows: &Rows<'_>, bucket: &Bucket, time_ms: u64) -> Result<u64, ApplyError> {
-    let now_ms = rows.get(&CountersKey)?.unwrap_or_default().time_ms;
-    let earliest = match bucket.versioning() {
-        Versioning::Enabled => bucket.versioned_since_ms,
-        Versioning::None | Versioning::Suspended => now_ms,
-    };
-    // During a live import, clients saw objects that had no rows yet.
-    let import = rows.get(&BucketSettingKey::of_import(bucket.id))?;
-    let earliest = import
-        .iter()
-        .flat_map(|row| &row.imports)
-        .filter(|period| period.began_ms <= time_ms)
-        .map(|period| {
-            period
-                .ended_ms
-                .unwrap_or(now_ms.max(time_ms).saturating_add(1))
+/// The times for which a bucket can answer a read of the past.
+pub(super) struct KnownPast {
+    now_ms: u64,
+    /// Since when the bucket has kept all versions. `None` unless versioning is enabled.
+    versioned_since_ms: Option<u64>,
+    /// The start and the end of each live import, during which clients saw objects that had no rows yet.
+    imports: Vec<(u64, Option<u64>)>,
+}
+
+impl KnownPast {
+    pub(super) fn of(rows: &Rows<'_>, bucket: &Bucket) -> Result<Self, ApplyError> {
+        let import = rows.get(&BucketSettingKey::of_import(bucket.id))?;
+        let periods = import.iter().flat_map(|row| &row.imports);
+        Ok(Self {
+            now_ms: rows.get(&CountersKey)?.unwrap_or_default().time_ms,
+            versioned_since_ms: (bucket.versioning() == Versioning::Enabled)
+                .then_some(bucket.versioned_since_ms),
+            imports: periods
+                .map(|period| (period.began_ms, period.ended_ms))
+                .collect(),
         })
-        .fold(earliest, u64::max);
-    Ok(if time_ms >= earliest { 0 } else { earliest })
+    }
+
+    /// Returns `None` unless the bucket exists and its versioning is enabled.
+    pub(super) fn if_versioned(rows: &Rows<'_>, bucket: u64) -> Result<Option<Self>, ApplyError> {
+        rows.get(&BucketKey(bucket))?
+            .filter(|row| row.versioning() == Versioning::Enabled)
+            .map(|row| Self::of(rows, &row))
+            .transpose()
+    }
+
+    /// Returns 0 if the bucket knows its state at a point in time. Otherwise returns the first time at
+    /// which it does, which is the present for a bucket that does not keep versions.
+    fn earliest(&self, time_ms: u64) -> u64 {
+        let earliest = self
+            .imports
+            .iter()
+            .filter(|(began_ms, _)| *began_ms <= time_ms)
+            .map(|(_, ended_ms)| ended_ms.unwrap_or(self.now_ms.max(time_ms).saturating_add(1)))
+            .fold(self.versioned_since_ms.unwrap_or(self.now_ms), u64::max);
+        if time_ms >= earliest { 0 } else { earliest }
+    }
+
+    /// Returns the first time from a commit on that a read of the past accepts. It selects the committed version, unless
+    /// that version had been replaced by then.
+    pub(super) fn selecting_ms(&self, commit_ms: u64) -> u64 {
+        match self.earliest(commit_ms) {
+            earliest_ms if earliest_ms <= self.now_ms => earliest_ms.max(commit_ms),
+            _ => commit_ms,
+        }
+    }
+}
+
+/// See [`KnownPast::earliest`].
+pub(super) fn earliest(rows: &Rows<'_>, bucket: &Bucket, time_ms: u64) -> Result<u64, ApplyError> {
+    Ok(KnownPast::of(rows, bucket)?.earliest(time_ms))
 }
 
 /// The version that was the newest at a point in time. It can be a delete marker.

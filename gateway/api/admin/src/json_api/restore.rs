@@ -7,7 +7,7 @@ use axum::extract::{Path, State};
 use cairn_api::restore::{Restoration, RestoreChange, Restored, RestoredKey};
 use cairn_requests::json;
 use cairn_s3::{BucketName, ObjectKey, S3Error, Timestamp, as_of};
-use cairn_service::access::{BucketRequest, Listed};
+use cairn_service::access::{BucketRequest, Intent, Listed, Listing};
 use cairn_service::buckets::{RestoreBucket, RestoreCursor, RestorePoint, Restored as Outcome};
 use http::{Request, Response, StatusCode};
 use utoipa::OpenApi;
@@ -37,6 +37,7 @@ pub(crate) async fn restore(
         to,
         began,
         prefix,
+        plain_prefix,
         after,
         dry_run,
     } = document;
@@ -57,6 +58,17 @@ pub(crate) async fn restore(
         dry_run,
     };
     let is_first = after.is_empty();
+    if is_first
+        && !plain_prefix
+        && let Err(refusal) = service
+            .check_prefix(&access, &prefix, Listed::Versions)
+            .await
+    {
+        // The refusal names a key, so it is only for a caller who may list the keys.
+        let listing = Listing::of(Listed::Versions, &prefix);
+        service.check(&access, Intent::List(listing)).await?;
+        return Err(refusal.into());
+    }
     let cursor = if continuation::is_written(&after) {
         continuation::read(&after)?
     } else {

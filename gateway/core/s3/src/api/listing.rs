@@ -42,6 +42,9 @@ pub struct ListRequest {
     pub url_encoded: bool,
     /// Whether objects of an archive are described as restored.
     pub restore_status: bool,
+    /// Whether the listed times select the objects in a read of the past. Each is then repeated with its milliseconds, in
+    /// the element `AsOf`.
+    pub has_as_of_times: bool,
 }
 
 impl ListRequest {
@@ -65,6 +68,7 @@ impl ListRequest {
                 .min(LIST_KEYS_MAX),
             url_encoded,
             restore_status: wanted.is_some_and(|text| text.eq_ignore_ascii_case("RestoreStatus")),
+            has_as_of_times: false,
         })
     }
 
@@ -151,6 +155,9 @@ impl Entry<'_> {
             xml.text("Key", &request.shown(self.key));
             version(xml);
             xml.date("LastModified", self.last_modified);
+            if request.has_as_of_times {
+                xml.plain("AsOf", &self.last_modified.to_iso8601());
+            }
             xml.quoted("ETag", self.etag);
             if let Some((algorithm, kind)) = self.checksum {
                 xml.plain("ChecksumAlgorithm", algorithm.name());

@@ -35,6 +35,9 @@ pub(super) struct Objects {
     /// The prefix of the keys. It is empty for all objects of the bucket.
     #[serde(default)]
     pub(super) prefix: String,
+    /// Whether the prefix is meant to select more than a folder. Only the submission reads this, so it is not stored.
+    #[serde(default, skip_serializing)]
+    pub(super) plain_prefix: bool,
     /// Which versions of these objects.
     #[serde(default)]
     pub(super) versions: Versions,

@@ -221,10 +221,9 @@ async fn a_deleted_version_is_not_taken_for_absence() {
 }
 
 #[tokio::test]
-async fn a_prefix_that_selects_nothing_or_more_than_a_folder_gets_a_warning() {
+async fn a_prefix_that_selects_nothing_gets_a_warning() {
     let site = with_objects(&["log/1", "logins.db", "only/1"]).await;
     for (prefix, expected) in [
-        ("log", Some("also selects \"logins.db\"")),
         ("lag/", Some("No key begins")),
         ("log/", None),
         ("only", None),
@@ -240,6 +239,36 @@ async fn a_prefix_that_selects_nothing_or_more_than_a_folder_gets_a_warning() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn a_job_that_changes_objects_refuses_the_neighbours_of_a_folder() {
+    let site = with_objects(&["log", "log/1", "logins.db"]).await;
+    for (kind, mut specification) in [
+        (
+            "copy",
+            json!({"to": {"bucket": "bucket", "prefix": "out/"}}),
+        ),
+        ("tag", json!({"set": {"a": "b"}})),
+        ("move", json!({"to": {"prefix": "moved/"}})),
+        ("delete", json!({})),
+    ] {
+        specification["objects"] = json!({"bucket": "bucket", "prefix": "log"});
+        let mut job = json!({"kind": kind, "specification": specification});
+        let got = site.call(Method::POST, "/v1/jobs", job.to_string()).await;
+        let message = String::from_utf8_lossy(&got.body);
+        assert_eq!(got.status, 400, "{kind}: {message}");
+        assert!(
+            message.contains("logins.db") && message.contains("log/"),
+            "{message}"
+        );
+        if kind == "delete" {
+            job["specification"]["objects"]["plain_prefix"] = true.into();
+            assert_eq!(dry_run(&site, &job).await.0.len(), 3);
+        }
+    }
+    let job = json!({"kind": "verify", "specification": {"objects": {"bucket": "bucket", "prefix": "log"}}});
+    must(&site, Method::POST, "/v1/jobs", &job.to_string()).await;
 }
 
 #[tokio::test]
