@@ -469,10 +469,11 @@ def test_administration_uses_a_profile_on_request_or_without_credentials(command
     wrong = {"CAIRN_ENDPOINT": None, "CAIRN_ROOT_ACCESS_KEY": "nobody", "CAIRN_ROOT_SECRET_KEY": "nobody-at-all"}
     command(*listing, "--profile=p", **wrong)
     assert "does not exist" in command(*listing, code=1, **wrong | {"CAIRN_ENDPOINT": proxy.endpoint}).stderr
+    for words in [listing, ["profile"]]:
+        assert f"the AWS settings name {proxy.endpoint}" in command(*words, code=1, **wrong, AWS_PROFILE="p").stderr
     # `cairn profile` shows the endpoint without calling it.
-    done = command("profile", "--json", **wrong, AWS_PROFILE="p")
+    done = command("profile", "--json", "--endpoint=http://127.0.0.1:9000", **wrong, AWS_PROFILE="p")
     assert json.loads(done.stdout)["endpoint_url"] == "http://127.0.0.1:9000"
-    assert f"the AWS settings name {proxy.endpoint}" in done.stderr
 
 
 def test_a_deletion_needs_a_real_source_and_a_real_answer(command, proxy, s3, bucket, url, keys, tmp_path):

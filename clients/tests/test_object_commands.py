@@ -1,6 +1,8 @@
 """`cairn rm`, `mb`, `rb`, `cat`, `stat`, `presign` and `versioning`, and the reports and warnings of the others."""
 
 import json
+import mmap
+import time
 import urllib.error
 import urllib.request
 
@@ -88,6 +90,17 @@ def test_sync_reports_its_losses_and_stays_within_its_limit(command, proxy, s3, 
     assert "1 replaced, 2 deleted" in command(*sync, "--max-delete=2").stderr and keys() == {"a"}
 
 
+def test_sync_notices_a_second_change_through_one_memory_mapping(command, s3, bucket, url, tmp_path):
+    write(tmp_path, {"up/db": bytes(4096)})
+    with open(tmp_path / "up/db", "r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+        for text in [b"one", b"two"]:
+            pages[:3] = text
+            # The cache leaves out a file that has only just changed.
+            time.sleep(0.05)
+            command("sync", "up", url)
+            assert s3.get_object(Bucket=bucket, Key="db")["Body"].read(3) == text
+
+
 def test_an_update_names_the_acl_that_it_resets_and_a_stream_gets_its_hash(command, s3, bucket, url, tmp_path):
     s3.delete_public_access_block(Bucket=bucket)
     s3.delete_bucket_ownership_controls(Bucket=bucket)
@@ -148,6 +161,7 @@ def test_cp_copies_within_the_store(command, s3, bucket, url, keys):
 
 def test_common_mistakes_get_advice(command, url):
     assert "--exclude '*' --include='*.md'" in command("rm", f"{url}*.md").stderr
+    assert "would copy everything" in command("sync", ".", url, "--include=*.md", code=1).stderr
     assert "3 to 63 lowercase" in command("mb", "s3://My_Bucket", code=1).stderr
     assert "was not found" in command("presign", f"{url}typo").stderr
     assert "cairn undo" in command("restore", f"{url}a", code=1).stderr

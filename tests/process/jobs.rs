@@ -124,7 +124,7 @@ fn a_move_counts_each_object_once_although_the_server_is_killed() {
     fill(&server.client);
     must_put(&server.client, "from/new/0/700", b"taken");
     let job = r#"{"kind": "move", "name": "all", "share": 20, "specification":
-        {"objects": {"bucket": "from", "prefix": "00"}, "to": {"prefix": "new/"}, "overwrite": false}}"#;
+        {"objects": {"bucket": "from", "prefix": "00", "plain_prefix": true}, "to": {"prefix": "new/"}, "overwrite": false}}"#;
     let submitted = server.client.send(&Call::new("POST", "v1/jobs").body(job));
     assert_eq!(submitted.expect("the server answers").status, 201);
 

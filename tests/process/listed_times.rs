@@ -65,6 +65,32 @@ fn write_history(server: &Server<'_>) {
     run(server, "mv s3://docs/a s3://docs/renamed");
 }
 
+/// Returns the time that each command prints for the current version of an object.
+fn current_times(server: &Server<'_>, url: &str) -> Vec<String> {
+    let mut times = Vec::new();
+    for command in ["ls", "find", "stat"] {
+        for form in ["plain", "table"] {
+            let text =
+                must_run(cairn(server, &format!("{command} {url}")).env("CAIRN_OUTPUT", form));
+            let time = text.split_whitespace().find(|word| word.ends_with('Z'));
+            times.push(time.expect("a time").to_owned());
+        }
+        let text = run(server, &format!("{command} {url} --json"));
+        let document: Value = serde_json::from_str(&text).expect("JSON");
+        let time = document.get("modified").and_then(Value::as_str);
+        times.push(time.expect("a time").to_owned());
+    }
+    times
+}
+
+fn check_times_select(server: &Server<'_>, url: &str, times: &[String], content: &str) {
+    assert!(times.iter().all(|time| *time == times[0]), "{times:?}");
+    assert_eq!(
+        run(server, &format!("cat {url} --as-of {}", times[0])),
+        content
+    );
+}
+
 /// Reads and restores each listed version by its listed time. Returns the number of versions.
 fn check_listed_times(server: &Server<'_>, bucket: &str) -> usize {
     let listed = run(server, &format!("ls --versions s3://{bucket}"));
@@ -84,7 +110,7 @@ fn check_listed_times(server: &Server<'_>, bucket: &str) -> usize {
         let expected = content(server, &get().query("versionId", id));
         let then = content(server, &get().header("x-cairn-as-of", time));
         assert_eq!(then, expected, "{line}");
-        if size != "DEL" && id != "null" {
+        if size != "DEL" {
             let status = run(server, &format!("stat {url} --version-id {id}"));
             assert!(
                 status.contains(&format!("modified:       {time}")),
@@ -110,21 +136,23 @@ fn the_listed_time_selects_each_written_renamed_and_imported_version() {
     let mut import = cairn(&server, &words);
     import.env("CAIRN_SOURCE_ACCESS_KEY", ACCESS_KEY);
     must_run(import.env("CAIRN_SOURCE_SECRET_KEY", SECRET_KEY));
-    let status = run(&server, "stat s3://docs/renamed --json");
-    let status: Value = serde_json::from_str(&status).expect("JSON");
-    let time = status.get("committed").or(status.get("modified"));
-    let time = time.and_then(Value::as_str).expect("a time");
-    let words = format!("cat s3://docs/renamed --as-of {time}");
-    assert_eq!(run(&server, &words), "in parts");
-    assert_eq!(check_listed_times(&source, "docs"), 6);
-    assert_eq!(check_listed_times(&server, "docs"), 6);
+    for server in [&source, &server] {
+        let times = current_times(server, "s3://docs/renamed");
+        put(server, "docs/renamed", "later");
+        check_times_select(server, "s3://docs/renamed", &times, "in parts");
+    }
+    assert_eq!(check_listed_times(&source, "docs"), 7);
+    assert_eq!(check_listed_times(&server, "docs"), 7);
 
-    // A listing of objects knows only the second.
-    put(&source, "docs/new", "new");
-    let table = must_run(cairn(&source, "ls s3://docs/new").env("CAIRN_OUTPUT", "table"));
-    let time = table.split_whitespace().find(|word| word.ends_with('Z'));
-    let words = format!("cat s3://docs/new --as-of {}", time.expect("a time"));
-    assert_eq!(run(&source, &words), "new");
+    // No read of the past accepts the time at which this version was written.
+    make_bucket(&source.client, "late");
+    put(&source, "late/a", "null version");
+    run(&source, "versioning enable s3://late");
+    let times = current_times(&source, "s3://late/a");
+    put(&source, "late/a", "later");
+    check_times_select(&source, "s3://late/a", &times, "null version");
+    let past = run(&source, &format!("ls s3://late --as-of {}", times[0]));
+    assert!(past.starts_with(&times[0]), "{past}");
     source.stop();
     server.stop();
 }

@@ -47,6 +47,7 @@ mod lost_metadata;
 mod lost_shards;
 mod machines;
 mod mc_admin;
+mod meant_store;
 mod metadata_copies;
 mod minio;
 mod minio_containers;

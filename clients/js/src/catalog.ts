@@ -38,6 +38,8 @@ export interface FoundObject {
   size: number;
   modified: string;
   last_modified?: string;
+  /** The time that selects a current object in a read of the past, if its bucket has versioning. */
+  as_of?: string;
   etag?: string;
   storage_class?: string;
   version_id?: string;
