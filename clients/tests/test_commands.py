@@ -548,8 +548,9 @@ def test_the_dry_run_of_mv_names_what_mv_does(on_jobs, command, become_user, s3,
     for one in plan:
         source, target = (one[side].removeprefix(url) for side in ["from", "to"])
         assert (stored(target).decode(), one["replaced"]) == (source, target in before)
-    said = command("mv", f"{url}p/old/a", f"{url}p").stderr + command("mv", f"{url}p/old/b", f"{url}p").stderr
-    assert f"write {url}p/" in said and said.count(f"replaced {url}p") == 1
+    assert f"write {url}p/" in command("mv", f"{url}p/old/a", f"{url}p", code=1).stderr
+    command("mv", f"{url}p/old/a", f"{url}p", "--no-clobber")
+    assert f"replaced {url}p/old/c" in command("mv", f"{url}p/old/b", f"{url}p/old/c").stderr
 
 
 def test_mv_submits_one_job_and_tells_the_truth_about_its_end(command, proxy, s3, bucket, url, keys):

@@ -102,7 +102,9 @@ impl TransferRun<'_> {
             size: head.size,
             modified,
             last_modified: written
-                .filter(|written| selecting.is_some_and(|time| time.whole_second() != written.whole_second()))
+                .filter(|written| {
+                    selecting.is_some_and(|time| time.whole_second() != written.whole_second())
+                })
                 .map(Timestamp::to_iso8601),
             etag: head.etag,
             content_type: headers.remove(CONTENT_TYPE),
