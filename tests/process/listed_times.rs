@@ -84,11 +84,9 @@ fn current_times(server: &Server<'_>, url: &str) -> Vec<String> {
 }
 
 fn check_times_select(server: &Server<'_>, url: &str, times: &[String], content: &str) {
-    assert!(times.iter().all(|time| *time == times[0]), "{times:?}");
-    assert_eq!(
-        run(server, &format!("cat {url} --as-of {}", times[0])),
-        content
-    );
+    let first = times.first().expect("a time");
+    assert!(times.iter().all(|time| time == first), "{times:?}");
+    assert_eq!(run(server, &format!("cat {url} --as-of {first}")), content);
 }
 
 /// Reads and restores each listed version by its listed time. Returns the number of versions.

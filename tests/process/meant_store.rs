@@ -102,9 +102,9 @@ fn restores_and_deletions_take_the_neighbours_of_a_folder_only_on_request() {
     }
     must_run(&mut command("snapshot create docs first"));
     for words in [
+        "snapshot restore docs first --prefix log",
         "admin bucket restore docs --to now --prefix log",
         "admin bucket restore docs --to now --prefix log --no-wait",
-        "snapshot restore docs first --prefix log",
         "admin job submit delete s3://docs/log --wait",
     ] {
         let refusal = must_fail(&mut command(words));

@@ -117,7 +117,7 @@ const GROUPS: [Group; 6] = [
         variables: &[
             (
                 "AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY",
-                "Credentials, used if no root credentials are set.",
+                "Credentials. They take precedence over `CAIRN_DIR`, and are otherwise used if no root credentials are set.",
             ),
             (
                 "AWS_SESSION_TOKEN AWS_SECURITY_TOKEN",
