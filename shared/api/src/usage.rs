@@ -47,7 +47,7 @@ pub struct Usage {
     pub leased_bytes: u64,
     /// The open multipart uploads. Null until an upgrade has counted them.
     pub open_uploads: Option<u64>,
-    /// The length of their parts. No quota limits it.
+    /// The length of their parts. The quota limits it separately from `bytes`.
     pub open_upload_bytes: Option<u64>,
     /// The quota.
     pub quota: Quota,

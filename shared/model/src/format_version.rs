@@ -35,8 +35,9 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// Level 26: buckets are created with versioning and retention, moves are redirected, there are more checksums, copies can require
 /// an unchanged source and writes a state of versioning, and backup targets have retention, damage records and takeovers.
 /// Level 27: imported versions keep the time that their source reports, and no import writes over a client's version.
-/// Level 28: the store remembers that it encrypts, which keys were revoked, and that its master key has a copy.
-/// An upload without parts can be encrypted, and a write can require that it replaces no encrypted object.
+/// Level 28: the store remembers that it encrypts, which keys were revoked, and that its master key has a copy. Quotas limit
+/// the parts of open uploads, and a backup schedule can turn its verification off. An upload without parts can be encrypted,
+/// a write can require that it replaces no encrypted object, and a replica records its route.
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.

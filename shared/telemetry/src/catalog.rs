@@ -228,7 +228,7 @@ catalog! {
         BUCKET_QUOTA_BYTES: Gauge "cairn_bucket_quota_bytes" ["bucket"]
             "Size quota of the bucket, if one is set.";
         BUCKET_OPEN_UPLOAD_BYTES: Gauge "cairn_bucket_open_upload_bytes" ["bucket"]
-            "Size of the parts of the bucket's open multipart uploads. It does not count towards quotas.";
+            "Size of the parts of the bucket's open multipart uploads. The quota limits it separately from the objects.";
         ACCOUNT_BYTES: Gauge "cairn_account_bytes" ["account"]
             "Total size of all versions in the account's buckets.";
         ACCOUNT_OBJECTS: Gauge "cairn_account_objects" ["account"]
@@ -240,7 +240,7 @@ catalog! {
         ACCOUNT_LEASED_BYTES: Gauge "cairn_account_leased_bytes" ["account"]
             "Size of the account's uploaded chunks that are not part of any object.";
         ACCOUNT_OPEN_UPLOAD_BYTES: Gauge "cairn_account_open_upload_bytes" ["account"]
-            "Size of the parts of the account's open multipart uploads. It does not count towards quotas.";
+            "Size of the parts of the account's open multipart uploads. The quota limits it separately from the objects.";
     }
 
     "Metadata":

@@ -39,7 +39,7 @@ impl From<wire::Quota> for Quota {
     }
 }
 
-/// The multipart uploads that are neither completed nor aborted. No quota limits them.
+/// The multipart uploads that are neither completed nor aborted. The quota limits them separately from the objects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpenUploads {
     /// Their number.

@@ -142,7 +142,7 @@ async fn a_long_body_that_exceeds_a_quota_is_not_received() {
 #[tokio::test]
 async fn open_uploads_are_a_figure_of_their_own() {
     let site = Site::new(1, 0).with_bucket().await;
-    let quota = r#"{"bytes":10}"#;
+    let quota = r#"{"bytes":40}"#;
     assert_eq!(limit(&site, "/v1/buckets/bucket/quota", quota).await, 200);
     let begun = call(&site, "alice", Method::POST, "/bucket/big?uploads", "")
         .await
@@ -158,6 +158,8 @@ async fn open_uploads_are_a_figure_of_their_own() {
             .0,
         200
     );
+    let second = put(&site, &format!("big?partNumber=2&uploadId={id}"), 11).await;
+    assert_eq!(second.0, 403);
     for holder in ["buckets/bucket", "accounts/alice"] {
         let usage = shown(&site, "root", &format!("/v1/{holder}/usage")).await;
         let figures = json!([

@@ -1,4 +1,4 @@
-//! The usage counters of open multipart uploads. They are a figure of their own, and no quota limits them.
+//! The usage counters of open multipart uploads. They are a figure of their own, which the quota limits separately.
 //!
 //! The row of an upload has the length of its parts, so that its end subtracts them without reading them. An upload from before
 //! [`LEVEL_OF_ORGANISATIONS`] lacks that length until the leader has counted it, and its changes are ignored until then.
@@ -6,12 +6,12 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
+use cairn_model::format_version::{LEVEL_OF_ORGANISATIONS, LEVEL_OF_SAFE_DEFAULTS};
 use cairn_model::limits;
 use cairn_store::prefix_end;
-use cairn_wire::metadata::Reply;
+use cairn_wire::metadata::{Bucket, Refusal, Reply, Versioning};
 
-use super::{Context, Stop, Transaction};
+use super::{Context, Stop, Transaction, versions};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -42,6 +42,55 @@ pub(super) fn replace_part(
     let bytes = upload.counted_bytes;
     let bytes = bytes.map(|bytes| bytes.saturating_sub(removed).saturating_add(added));
     record(txn, bucket, upload, bytes)
+}
+
+/// Refuses a part that has lengthened its upload to `length`, if the upload could not be completed within a quota, or if the
+/// parts of all open uploads together exceed that quota.
+///
+/// Parts and objects do not share one sum, because then uploads that replace objects in a full bucket would refuse each other.
+pub(super) fn check_quotas(
+    txn: &Transaction<'_>,
+    context: &Context,
+    bucket: &Bucket,
+    key: &[u8],
+    length: u64,
+) -> Result<(), Stop> {
+    if !context.cluster()?.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+        return Ok(());
+    }
+    for (whose, row) in [
+        ("bucket", txn.get(&BucketUsageKey(bucket.id))?),
+        ("account", txn.get(&AccountUsageKey(bucket.domain))?),
+    ] {
+        let row = row.unwrap_or_default();
+        let quota = row.quota.unwrap_or_default().bytes;
+        if quota == 0 {
+            continue;
+        }
+        let stored = row.usage.unwrap_or_default().bytes;
+        // If the usage is above the quota already, objects can still be replaced with ones that are not longer.
+        let limit = quota.max(stored);
+        let kept = stored.saturating_sub(replaced_length(txn, bucket, key)?);
+        if kept.saturating_add(length) > limit {
+            return Err(Stop::Refused(Refusal::QuotaExceeded, whose.to_owned()));
+        }
+        if row.open_upload_bytes > limit {
+            let detail = format!(
+                "{whose}, which also limits the parts of its unfinished multipart uploads. Complete or abort some of these uploads"
+            );
+            return Err(Stop::Refused(Refusal::QuotaExceeded, detail));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the bytes that a new version of this key would free.
+fn replaced_length(txn: &Transaction<'_>, bucket: &Bucket, key: &[u8]) -> Result<u64, Stop> {
+    if bucket.versioning() == Versioning::Enabled {
+        return Ok(0);
+    }
+    let replaced = versions::find_null(txn, bucket.id, key)?;
+    Ok(replaced.map_or(0, |found| found.row.total_length()))
 }
 
 /// Subtracts an upload that was completed or aborted.

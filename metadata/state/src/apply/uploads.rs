@@ -151,6 +151,10 @@ pub(super) fn put_part(
         manifests::release(txn, bucket.domain, content)?;
     }
     open_uploads::replace_part(txn, bucket.id, &mut upload, old.length, length)?;
+    if length > old.length {
+        let total = upload.counted_bytes.unwrap_or(length);
+        open_uploads::check_quotas(txn, context, &bucket, &command.key, total)?;
+    }
     let part = PartRow {
         length,
         modified_ms: context.now_ms,

@@ -1,9 +1,9 @@
 //! Multipart uploads.
 
-use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
+use cairn_model::format_version::{LEVEL_OF_ORGANISATIONS, LEVEL_OF_SAFE_DEFAULTS};
 use cairn_wire::metadata::{
     AbortUpload, CompleteUpload, Conditions, CountUsage, CreateUpload, DeleteBucket, GetUsage,
-    PutPart, Versioning,
+    PutPart, PutQuota, Quota, Versioning,
 };
 
 use super::*;
@@ -391,4 +391,77 @@ fn uploads_from_before_the_counters_are_counted_while_they_change() {
     assert_eq!(state.done(count()).number, 0);
     let all = Some((u64::try_from(others).unwrap() + 2, 211));
     assert_eq!([open_uploads(&state, 1), open_uploads(&state, 0)], [all; 2]);
+}
+
+/// Sets the quota of the bucket with this ID, or that of its account for 0.
+fn limit(state: &mut State, bucket: u64, bytes: u64) {
+    state.done(Command::PutQuota(PutQuota {
+        bucket,
+        account: if bucket == 0 { "alice" } else { "" }.into(),
+        quota: Some(Quota { bytes, versions: 0 }),
+        ..Default::default()
+    }));
+}
+
+#[test]
+fn a_quota_limits_each_upload_and_the_parts_of_all_uploads() {
+    for holder in [1, 0] {
+        let mut state = State::with_versioning(Versioning::None);
+        limit(&mut state, holder, 100);
+        state.done(put_inline("other", &[0; 30]));
+        let (first, second) = (begin(&mut state), begin(&mut state));
+        for (upload, number, name, length, expected) in [
+            (&first, 1, 1, 60, Refusal::None),
+            (&first, 2, 2, 11, Refusal::QuotaExceeded),
+            (&first, 1, 3, 70, Refusal::None),
+            (&second, 1, 4, 31, Refusal::QuotaExceeded),
+            (&second, 1, 5, 30, Refusal::None),
+        ] {
+            let reply = part(&mut state, upload, number, name, length);
+            assert_eq!(reply.refusal(), expected, "part {name}");
+        }
+        assert_eq!(open_uploads(&state, holder), Some((2, 100)));
+        state.done_in(first.session, complete(&first, 2, &[(1, 70, "part 3")]));
+    }
+}
+
+#[test]
+fn an_upload_replaces_an_object_in_a_full_bucket_unless_that_object_stays() {
+    for (versioning, expected) in [
+        (Versioning::None, Refusal::None),
+        (Versioning::Suspended, Refusal::None),
+        (Versioning::Enabled, Refusal::QuotaExceeded),
+    ] {
+        let mut state = State::with_versioning(versioning);
+        state.done(put_inline("big", &[0; 100]));
+        limit(&mut state, 1, 50);
+        let upload = begin(&mut state);
+        assert_eq!(
+            part(&mut state, &upload, 1, 1, 101).refusal(),
+            Refusal::QuotaExceeded
+        );
+        assert_eq!(part(&mut state, &upload, 1, 2, 100).refusal(), expected);
+        if expected == Refusal::None {
+            state.done_in(upload.session, complete(&upload, 1, &[(1, 100, "part 2")]));
+        }
+    }
+}
+
+#[test]
+fn parts_from_before_the_upgrade_count_and_can_be_completed() {
+    let mut state = State::with_versioning_at(LEVEL_OF_SAFE_DEFAULTS - 1, Versioning::None);
+    limit(&mut state, 1, 100);
+    let (first, second) = (begin(&mut state), begin(&mut state));
+    part(&mut state, &first, 1, 1, 90);
+    part(&mut state, &second, 1, 2, 90);
+    let mut state = state.raised();
+    assert_eq!(open_uploads(&state, 1), Some((2, 180)));
+    let refused = part(&mut state, &second, 2, 3, 1);
+    assert!(
+        refused.detail.contains("unfinished multipart uploads"),
+        "{refused:?}"
+    );
+    state.done_in(first.session, complete(&first, 1, &[(1, 90, "part 1")]));
+    state.done(abortion(&second));
+    assert_eq!(open_uploads(&state, 1), Some((0, 0)));
 }

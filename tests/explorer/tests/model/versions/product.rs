@@ -16,9 +16,9 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::find_version::Which as Found;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Attributes, ChangeEvent, ChangeRecord, CompleteUpload, Content as WireContent, CreateUpload,
-    Extents, FindVersion, GetAnnotations, GetUsage, ListObjects, Origin, PutPart, Reply,
-    Versioning,
+    AbortUpload, Attributes, ChangeEvent, ChangeRecord, CompleteUpload, Content as WireContent,
+    CreateUpload, Extents, FindVersion, GetAnnotations, GetUsage, ListObjects, Origin, PutPart,
+    Refusal, Reply, Versioning,
 };
 
 /// The name of the bucket. Its id is 1.
@@ -186,7 +186,12 @@ impl Product {
             content: Some(self.chunks(content)),
             ..PutPart::default()
         };
-        self.state.done_in(self.session, Command::PutPart(part));
+        let abort = Command::AbortUpload(AbortUpload {
+            bucket: 1,
+            key: key.into(),
+            upload: upload.clone(),
+        });
+        let mut reply = self.state.run_in(self.session, Command::PutPart(part));
         let complete = CompleteUpload {
             bucket: 1,
             key: key.into(),
@@ -198,7 +203,14 @@ impl Product {
             ..CompleteUpload::default()
         };
         let complete = Command::CompleteUpload(complete);
-        self.state.run_in(self.session, complete)
+        if reply.refusal() == Refusal::None {
+            reply = self.state.run_in(self.session, complete);
+        }
+        // A quota can refuse either command, and the parts that stay behind would count against it.
+        if reply.refusal() != Refusal::None {
+            self.state.done_in(self.session, abort);
+        }
+        reply
     }
 
     /// The change as the model describes it, with numbers in place of row versions.
