@@ -71,7 +71,8 @@ pub(crate) use backup::{
 };
 pub(crate) use backup_contents::{ListContentsArgs, RecoverArgs};
 pub(crate) use backup_jobs::{
-    CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
+    BackupClientArgs, CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
+    WriteBackupArgs,
 };
 pub(crate) use backup_restore::{ReleaseArgs, RestoreBackupArgs};
 pub(crate) use bench::{BenchArgs, Work};

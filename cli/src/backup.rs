@@ -2,6 +2,7 @@
 
 mod contents;
 mod create;
+mod key_copy;
 mod list;
 mod recover;
 mod release;

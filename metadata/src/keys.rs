@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 use bytes::Bytes;
 use cairn_keys::{CheckValue, MasterKey};
+use cairn_wire::metadata::MasterKeyPlace;
 use cairn_world::{Entropy, lock, read_lock, write_lock};
 
 /// Keeps the master key for the next start of the process.
@@ -31,6 +32,15 @@ pub struct HeldKey {
     pub key: MasterKey,
     /// Whether an operator provides the key at each start, here or on another member. Such a key is not stored.
     pub is_given: bool,
+}
+
+/// Where a process finds the master key at its start. It tells whether the key survives the loss of the data disks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyLocation {
+    /// How close the key is to the data.
+    pub place: MasterKeyPlace,
+    /// The path of the key's file. It is empty if there is no file.
+    pub file: String,
 }
 
 /// What a member knows when a leader offers it a master key.
@@ -64,6 +74,7 @@ pub struct Keys {
     held: RwLock<Option<HeldKey>>,
     /// Whether an operator has given a key to this process. It is never replaced.
     is_fixed: bool,
+    location: KeyLocation,
     /// The term of the newest leader that has sent its key. Locked while the key changes.
     changing: Mutex<u64>,
     store: Box<dyn KeyStore>,
@@ -77,10 +88,21 @@ impl Keys {
         Self {
             is_fixed: held.as_ref().is_some_and(|held| held.is_given),
             held: RwLock::new(held),
+            location: KeyLocation::default(),
             changing: Mutex::default(),
             store,
             entropy,
         }
+    }
+
+    /// Says where the process finds the key. Without this call, the key is assumed to be in a data directory.
+    #[must_use]
+    pub fn with_location(self, location: KeyLocation) -> Self {
+        Self { location, ..self }
+    }
+
+    pub(crate) fn location(&self) -> &KeyLocation {
+        &self.location
     }
 
     /// The key that the process has now.

@@ -128,9 +128,11 @@ impl Metadata {
         let row = query::master_key_row(self.host().stale_view().as_ref()).map_err(store_error)?;
         let held = self.keys().and_then(|keys| keys.held());
         let fits = |key: &MasterKey| row.is_some_and(|row| key.fits(&row.check));
-        match held.filter(|held| fits(&held.key)) {
-            Some(held) => Ok(MasterKeyAnswer {
+        match held.filter(|held| fits(&held.key)).zip(self.keys()) {
+            Some((held, keys)) => Ok(MasterKeyAnswer {
                 key: Bytes::copy_from_slice(held.key.as_bytes()),
+                place: keys.location().place.into(),
+                file: keys.location().file.clone(),
             }),
             None => Err(MetadataError::Unavailable(
                 "this node does not have the master key yet".to_owned(),

@@ -249,6 +249,8 @@ async fn open_replica(
         host,
         place: &place,
         directories: first,
+        all_directories: directories,
+        key_file: options.master_key_file.as_deref(),
     };
     let (metadata, _) = services.add_replica(replica, fast, given, &options.build, world);
     check_key(&metadata)

@@ -1,5 +1,7 @@
 //! Arguments of the subcommands of `cairn backup` that call the running store.
 
+use std::path::PathBuf;
+
 use cairn_model::typed;
 use clap::{ArgGroup, Args};
 
@@ -46,6 +48,10 @@ pub(crate) struct WriteBackupArgs {
     /// backups stay until `cairn backup prune --abandoned`
     #[arg(long)]
     pub(crate) take_over: bool,
+    /// Prove that the master key has a copy outside the store's disks, which the first use of a target needs once. `-` reads
+    /// the key from standard input. The key is not sent
+    #[arg(long, value_name = "FILE", requires = "target")]
+    pub(crate) key_copy: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -94,7 +100,8 @@ pub(crate) struct ScheduleBackupsArgs {
     pub(crate) target: Option<String>,
     #[command(flatten)]
     pub(crate) bucket: BucketArgs,
-    /// Interval between backups, such as 12h or 1d. The first backup starts at once. Without a --keep option, all backups stay
+    /// Interval between backups, such as 12h or 1d. The first backup starts at once. Without a --keep option, all backups stay.
+    /// A previous schedule passes on its --lock, --verify and --keep options, unless they get new values
     #[arg(long, value_name = "TIME", value_parser = interval)]
     pub(crate) every: Option<u64>,
     /// Time of day of the later backups in UTC, such as 02:30
@@ -102,13 +109,14 @@ pub(crate) struct ScheduleBackupsArgs {
     pub(crate) at: Option<String>,
     #[command(flatten)]
     pub(crate) retention: KeepArgs,
-    /// Verify this share of the target's data after each backup. With 5%, all data is read once in 20 backups
+    /// Verify this share of the target's data after each backup. The default of 5% reads all data once in 20 backups,
+    /// and 0 verifies nothing
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub(crate) verify: Option<u8>,
     #[command(flatten)]
     pub(crate) writing: WriteBackupArgs,
     /// Remove the schedule. Existing backups are kept
-    #[arg(long)]
+    #[arg(long, conflicts_with = "key_copy")]
     pub(crate) off: bool,
     #[command(flatten)]
     pub(crate) client: BackupClientArgs,
@@ -133,8 +141,8 @@ fn percent(text: &str) -> Result<u8, &'static str> {
     let number = typed::trim(text.strip_suffix('%').unwrap_or(text))
         .parse()
         .ok();
-    let number = number.filter(|number| (1..=100).contains(number));
-    number.ok_or("expected a whole percentage from 1% to 100%")
+    let number = number.filter(|number| *number <= 100);
+    number.ok_or("expected a whole percentage from 0% to 100%")
 }
 
 /// A bare 30 would be seconds, and protect nothing.
@@ -174,6 +182,8 @@ mod tests {
             "schedule /b",
             "schedule /b --off",
             "schedule /b --every 1d",
+            "schedule /b --every 1d --verify 0",
+            "schedule /b --key-copy -",
             "schedule /b --every 1d --at 02:30 --keep-daily 7 --keep-weekly 4 --verify 5% --lock 30d",
         ] {
             assert!(parse(good).is_ok(), "{good}");
@@ -183,7 +193,9 @@ mod tests {
             "schedule --every 1d --keep 7",
             "schedule /b --take-over",
             "schedule /b --every 1d --lock 30",
-            "schedule /b --every 1d --verify 0%",
+            "schedule /b --every 1d --verify 101%",
+            "schedule --key-copy k",
+            "schedule /b --off --key-copy k",
             "schedule /b --keep 7",
             "schedule /b --rate 5MB",
             "schedule /b --every 1M --keep 7",

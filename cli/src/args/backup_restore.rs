@@ -40,6 +40,9 @@ pub(crate) struct ReleaseArgs {
     /// Show what would start, without releasing the store
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Confirm that the original store is permanently gone. Without a terminal, a store with sites or targets needs this
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) client: BackupClientArgs,
 }

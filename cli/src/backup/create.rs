@@ -1,7 +1,5 @@
 //! `cairn backup create` and `prune`, which submit a job to the running store and follow it.
 
-use std::io::ErrorKind;
-
 use cairn_api::backups::{Details, NewBackup, Phase, PruneRequest, Pruned, TargetChoice};
 use cairn_api::jobs::Job;
 use cairn_api::states::JobState;
@@ -12,6 +10,7 @@ use cairn_placement::amounts::{duration, rate, size};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+use super::key_copy;
 use crate::Fatal;
 use crate::admin::jobs;
 use crate::args::backup::fatal;
@@ -27,9 +26,10 @@ pub(super) fn create(args: &CreateBackupArgs) -> Result<(), Fatal> {
         rate: args.writing.rate,
         lock_seconds: args.writing.lock,
         take_over: args.writing.take_over,
+        key_proof: key_copy::proof(&client, &args.client, &args.writing, &args.target)?,
     };
-    let job = client.submit("POST", "/v1/backups", &request)?;
-    warn_of_private_directory(&client, &args.target);
+    let job = client.submit("POST", "/v1/backups", &request);
+    let job = job.map_err(key_copy::with_command)?;
     follow(&client, &job, args.waiting, |job| {
         let details = details(job);
         if let Some(made) = details.backup {
@@ -41,7 +41,6 @@ pub(super) fn create(args: &CreateBackupArgs) -> Result<(), Fatal> {
                 size(job.bytes),
                 job.bytes
             ));
-            super::warn_of_imports(made.importing_buckets);
         }
         if let Some(until) = details.locked_until_ms.map(Timestamp::from_millis) {
             console::line(format_args!("locked until {}", until.to_iso8601()));
@@ -120,6 +119,13 @@ pub(super) fn name_of(target: &str) -> Result<String, Fatal> {
     Ok(Target::parse(target).map_err(fatal)?.to_string())
 }
 
+/// Returns whether the options or the variables say how a bucket is reached.
+pub(super) fn is_described(bucket: &BucketArgs) -> Result<bool, Fatal> {
+    Ok(bucket.are_given()
+        || text::setting("CAIRN_TARGET_ACCESS_KEY")?.is_some()
+        || text::setting("CAIRN_TARGET_SECRET_KEY")?.is_some())
+}
+
 /// Describes a target for a request. Without credentials, a bucket that the store knows is named instead.
 pub(super) fn describe(
     client: &Client,
@@ -127,8 +133,7 @@ pub(super) fn describe(
     bucket: &BucketArgs,
 ) -> Result<TargetChoice, Fatal> {
     let name = name_of(target)?;
-    let is_described = bucket.are_given() || text::setting("CAIRN_TARGET_ACCESS_KEY")?.is_some();
-    if !is_described && name.contains("://") && backups::is_known(client, &name)? {
+    if !is_described(bucket)? && name.contains("://") && backups::is_known(client, &name)? {
         return Ok(TargetChoice::Known(name));
     }
     let (target, secret) = bucket.read(target)?;
@@ -138,31 +143,6 @@ pub(super) fn describe(
         fields.insert("secret_key".to_owned(), secret.as_str().into());
     }
     Ok(TargetChoice::Described(description))
-}
-
-/// Warns if a server on this machine has accepted a directory that does not exist for the user. The backup may then be
-/// in a container or in the private `/tmp` of a service, and disappear with them.
-pub(super) fn warn_of_private_directory(client: &Client, target: &str) {
-    let url = client
-        .endpoint
-        .url
-        .parse::<ureq::http::Uri>()
-        .unwrap_or_default();
-    let is_local = url
-        .host()
-        .is_some_and(|host| client.endpoint.is_local(host));
-    if let Ok(Target::Directory(path)) = Target::parse(target)
-        && is_local
-        && path
-            .metadata()
-            .is_err_and(|error| error.kind() == ErrorKind::NotFound)
-    {
-        console::notice(format_args!(
-            "warning: {} exists only for the server. Check that it is on a volume of the container, and not in the \
-             private /tmp of a service",
-            path.display()
-        ));
-    }
 }
 
 /// Waits for a job and prints its result, or prints only its name.

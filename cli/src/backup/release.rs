@@ -29,13 +29,13 @@ fn release(client: &Client, args: &ReleaseArgs) -> Result<RestoreRelease, Fatal>
         printable(&held.time)
     ));
     console::line("  receipt logs, with calls to their witnesses");
-    for (what, names) in [
-        ("the jobs", &held.jobs),
+    let contacts = [
         ("the exchange with the sites", &held.sites),
         ("replication to", &held.replication_targets),
         ("notifications to", &held.notification_targets),
         ("scheduled backups to", &held.backup_targets),
-    ] {
+    ];
+    for (what, names) in std::iter::once(("the jobs", &held.jobs)).chain(contacts) {
         if !names.is_empty() {
             console::line(format_args!("  {what} {}", printable(&names.join(", "))));
         }
@@ -46,8 +46,16 @@ fn release(client: &Client, args: &ReleaseArgs) -> Result<RestoreRelease, Fatal>
     if args.dry_run {
         return Ok(held);
     }
-    if console::agrees("Release this store?") == Some(false) {
-        return Err(Fatal::new("release", "cancelled, and nothing was changed"));
+    if !args.yes {
+        let has_contacts = contacts.iter().any(|(_, names)| !names.is_empty());
+        match console::agrees("Release this store?") {
+            Some(false) => return Err(Fatal::new("release", "cancelled, and nothing was changed")),
+            None if has_contacts => {
+                let why = "nothing was changed. If the original store is permanently gone, run `cairn backup release --yes`";
+                return Err(Fatal::new("release", why));
+            }
+            Some(true) | None => {}
+        }
     }
     let released = client.call("POST", PATH, Vec::new())?;
     console::line(

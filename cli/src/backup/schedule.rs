@@ -1,59 +1,31 @@
 //! `cairn backup schedule` and `forget`.
 
-use cairn_api::backups::{BackupStatus, NewBackupSchedule};
+use cairn_api::backups::{BackupSchedule, BackupStatus, NewBackupSchedule};
+use cairn_api::shell_word;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::create::{describe, name_of, warn_of_private_directory};
+use super::create::{describe, is_described, name_of};
+use super::key_copy;
 use crate::args::{ForgetTargetArgs, ScheduleBackupsArgs};
 use crate::client::{self, Client};
 use crate::status::backups::status_lines;
 use crate::{Fatal, console};
 
 pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {
-    if args.bucket.are_given() && args.every.is_none() {
-        return Err(Fatal::new(
-            "schedule",
-            "--region and --thumbprint need --every",
-        ));
+    if args.bucket.are_given() && (args.target.is_none() || args.off) {
+        let why = "--region and --thumbprint need a target, and do not apply to --off";
+        return Err(Fatal::new("schedule", why));
     }
     let client = Client::new(&args.client.store)?;
     let name = args.target.as_deref().map(name_of).transpose()?;
-    let has_lock = |status: &BackupStatus| {
-        let mut targets = status.targets.iter();
-        let own = targets.find(|one| Some(&one.target) == name.as_ref());
-        own.and_then(|own| own.schedule.as_ref()?.lock_seconds)
-            .is_some()
+    let is_bucket = name.as_ref().is_some_and(|name| name.contains("://"));
+    let has_access = args.bucket.are_given() || is_bucket && is_described(&args.bucket)?;
+    let has_changes = args.every.is_some() || args.writing.key_copy.is_some() || has_access;
+    let mut status = match &args.target {
+        Some(target) if args.off => delete(&client, "schedule", target)?,
+        Some(target) if has_changes => put(&client, args, target)?,
+        _ => client.fetch("/v1/backups")?,
     };
-    // Changing a schedule needs no permission to read the status.
-    let before = client.fetch::<BackupStatus>("/v1/backups");
-    let had_lock = before.as_ref().is_ok_and(has_lock);
-    let mut status: BackupStatus = match (&args.target, args.every) {
-        (Some(target), Some(seconds)) => {
-            let schedule = NewBackupSchedule {
-                target: describe(&client, target, &args.bucket)?,
-                every: Some(format!("{seconds}s")),
-                at: args.at.clone(),
-                keep: args.retention.keep,
-                keep_daily: args.retention.keep_daily,
-                keep_weekly: args.retention.keep_weekly,
-                keep_monthly: args.retention.keep_monthly,
-                verify_percent: args.verify,
-                rate: args.writing.rate,
-                lock_seconds: args.writing.lock,
-                take_over: args.writing.take_over,
-            };
-            let status = client.submit("PUT", "/v1/backups/schedule", &schedule)?;
-            warn_of_private_directory(&client, target);
-            status
-        }
-        (Some(target), None) if args.off => delete(&client, "schedule", target)?,
-        _ => before?,
-    };
-    if had_lock && !has_lock(&status) {
-        console::notice(format_args!(
-            "warning: the previous schedule had --lock. New backups are no longer locked"
-        ));
-    }
     if console::is_json() {
         console::json(&status);
         return Ok(());
@@ -66,6 +38,49 @@ pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {
     }
     status_lines(&status).into_iter().for_each(console::line);
     Ok(())
+}
+
+fn put(client: &Client, args: &ScheduleBackupsArgs, target: &str) -> Result<BackupStatus, Fatal> {
+    let request = NewBackupSchedule {
+        target: describe(client, target, &args.bucket)?,
+        every: args.every.map(|seconds| format!("{seconds}s")),
+        at: args.at.clone(),
+        keep: args.retention.keep,
+        keep_daily: args.retention.keep_daily,
+        keep_weekly: args.retention.keep_weekly,
+        keep_monthly: args.retention.keep_monthly,
+        verify_percent: args.verify,
+        rate: args.writing.rate,
+        lock_seconds: args.writing.lock,
+        take_over: args.writing.take_over,
+        key_proof: key_copy::proof(client, &args.client, &args.writing, target)?,
+    };
+    let status = client.submit("PUT", "/v1/backups/schedule", &request);
+    let status: BackupStatus = status.map_err(key_copy::with_command)?;
+    let name = name_of(target)?;
+    let own = status.targets.iter().find(|one| one.target == name);
+    let stored = own.and_then(|own| own.schedule.as_ref());
+    if args.every.is_some() && stored.is_some_and(|stored| has_inherited(stored, &request)) {
+        console::notice(format_args!(
+            "The schedule keeps the --lock and --keep options that were not repeated. To drop one, first run `cairn backup schedule {} --off`.",
+            shell_word(&name)
+        ));
+    }
+    Ok(status)
+}
+
+/// Returns whether the schedule has a lock or a retention rule that the request has left out.
+fn has_inherited(stored: &BackupSchedule, request: &NewBackupSchedule) -> bool {
+    let settings = [
+        (stored.lock_seconds.unwrap_or(0), request.lock_seconds),
+        (stored.keep, request.keep),
+        (stored.keep_daily, request.keep_daily),
+        (stored.keep_weekly, request.keep_weekly),
+        (stored.keep_monthly, request.keep_monthly),
+    ];
+    settings
+        .iter()
+        .any(|(stored, requested)| *stored > 0 && requested.is_none())
 }
 
 pub(super) fn forget(args: &ForgetTargetArgs) -> Result<(), Fatal> {

@@ -40,12 +40,32 @@ pub(crate) fn status_lines(status: &BackupStatus) -> Vec<String> {
         return vec!["backup\tsuspended until `cairn backup release`".to_owned()];
     }
     if status.targets.is_empty() {
-        let advice = "take one with `cairn backup create TARGET`";
+        let advice = first_backup_advice(status, "take one", "cairn backup create TARGET");
         return vec![format!(
             "backup\tnone: this store has no complete backup; {advice}"
         )];
     }
-    status.targets.iter().flat_map(target_lines).collect()
+    let mut lines: Vec<_> = status.targets.iter().flat_map(target_lines).collect();
+    if let Some(key) = &status.uncopied_key
+        && let Some(command) = key.proof_command()
+    {
+        lines.push(printable(&format!(
+            "WARNING: {} Then run `{command}`.",
+            key.advice()
+        )));
+    }
+    lines
+}
+
+/// Advises a command for the first backup, together with the copy of the master key if the command needs one.
+pub(crate) fn first_backup_advice(status: &BackupStatus, action: &str, command: &str) -> String {
+    match &status.uncopied_key {
+        Some(key) => printable(&format!(
+            "copy the master key to another disk with `{}`, and {action} with `{command} --key-copy COPY`",
+            key.copy_command()
+        )),
+        None => format!("{action} with `{command}`"),
+    }
 }
 
 fn target_lines(target: &BackupTargetStatus) -> Vec<String> {

@@ -149,20 +149,19 @@ impl Screen {
         if let Some(work) = cluster.repair.as_ref().and_then(parts::work_left) {
             self.field("Repair", &work);
         }
-        match overview
-            .backups
-            .as_ref()
-            .map(|backups| backups.targets.as_slice())
-        {
+        match &overview.backups {
             None => self.field("Backup", "unknown"),
-            Some([]) if cluster.restore_unreleased => self.field("Backup", "suspended"),
-            Some([]) => self.field(
-                "Backup",
-                "none; set one up with `cairn backup schedule TARGET --every 1d --keep 7`",
-            ),
-            Some(targets) => targets
-                .iter()
-                .for_each(|target| self.field("Backup", &last_backup(target))),
+            Some(backups) if !backups.targets.is_empty() => {
+                for target in &backups.targets {
+                    self.field("Backup", &last_backup(target));
+                }
+            }
+            Some(_) if cluster.restore_unreleased => self.field("Backup", "suspended"),
+            Some(backups) => {
+                let command = "cairn backup schedule TARGET --every 1d --keep 7";
+                let advice = super::backups::first_backup_advice(backups, "set one up", command);
+                self.field("Backup", &format!("none; {advice}"));
+            }
         }
         if detail != Detail::OneScreen
             && let Some(advice) = cluster

@@ -1,5 +1,6 @@
 //! Refuses targets that would be lost together with the store, and whose contents each backup would copy again.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use cairn_archive::Connection;
@@ -18,6 +19,47 @@ pub(crate) fn enclosing_store(path: &Path, marks: &[&str]) -> Option<PathBuf> {
     let real = path.ancestors().find_map(|part| part.canonicalize().ok())?;
     let is_marked = |dir: &&Path| marks.iter().any(|mark| dir.join(mark).exists());
     real.ancestors().find(is_marked).map(Path::to_owned)
+}
+
+/// Returns the device number of a directory, which need not exist yet. This function may block.
+pub(crate) fn device_of(path: &Path) -> Option<u64> {
+    let found = path.ancestors().find_map(|part| part.metadata().ok())?;
+    Some(found.dev())
+}
+
+/// Says why a directory would disappear with this process's container or service, if it would. This function may block.
+pub(crate) fn transience(path: &Path) -> Option<&'static str> {
+    let real = path.ancestors().find_map(|part| part.canonicalize().ok())?;
+    let mounts = std::fs::read_to_string("/proc/self/mountinfo").ok()?;
+    transience_by(&mounts, &real)
+}
+
+/// `mounts` has the format of `/proc/self/mountinfo`.
+fn transience_by(mounts: &str, path: &Path) -> Option<&'static str> {
+    let containing = mounts.lines().filter_map(|line| {
+        let (mount, file_system) = line.split_once(" - ")?;
+        let mut fields = mount.split(' ').skip(3);
+        let (root, point) = (fields.next()?, fields.next()?.replace("\\040", " "));
+        let is_inside = path.starts_with(&point);
+        is_inside.then_some((point, root, file_system))
+    });
+    // Among mounts on the same point, this selects the last one, which hides the others.
+    let (point, root, file_system) = containing.max_by_key(|(point, ..)| point.len())?;
+    if point == "/"
+        && ["overlay ", "fuse.fuse-overlayfs "]
+            .iter()
+            .any(|kind| file_system.starts_with(kind))
+    {
+        Some(
+            "is not on a volume, so it disappears with the server's container. Mount a volume there, or use a bucket",
+        )
+    } else if root.contains("/systemd-private-") {
+        Some(
+            "is in the private temporary directory of the service, which systemd deletes at each stop. Choose a directory below /mnt or /srv",
+        )
+    } else {
+        None
+    }
 }
 
 /// Returns whether a bucket belongs to this store.
@@ -54,6 +96,25 @@ async fn find(service: &Service, bucket: &str, key: &str) -> Result<wire::FoundA
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_container_and_a_private_tmp_keep_only_their_volumes() {
+        let container = "1 0 0:40 / / rw - overlay overlay rw\n\
+            2 1 8:1 /srv/b /my\\040backup rw shared:1 - ext4 /dev/sda1 rw";
+        let service = "1 0 8:1 / / ro - ext4 /dev/sda1 rw\n\
+            2 1 0:30 / /tmp rw - tmpfs tmpfs rw\n\
+            3 2 0:30 /systemd-private-1-cairn.service-a/tmp /tmp rw - tmpfs tmpfs rw";
+        for (mounts, path, is_transient) in [
+            (container, "/tmp/backup", true),
+            (container, "/my backups", true),
+            (container, "/my backup/cairn", false),
+            (service, "/tmp/backup", true),
+            (service, "/srv/backup", false),
+        ] {
+            let found = transience_by(mounts, Path::new(path));
+            assert_eq!(found.is_some(), is_transient, "{path}");
+        }
+    }
 
     #[test]
     fn a_directory_of_a_store_is_found_through_links_and_missing_parts() {

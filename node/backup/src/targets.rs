@@ -1,6 +1,5 @@
 //! Opens the targets that requests and jobs name.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -150,9 +149,16 @@ impl StoreArchiver {
         let why = match target {
             Target::Directory(path) => {
                 let (path, marks) = (path.clone(), self.store_marks);
-                let look = move || own_storage::enclosing_store(&path, marks);
-                let store = tokio::task::spawn_blocking(look).await;
-                let store = store.map_err(|error| BackupError::Passing(error.to_string()))?;
+                let look = move || {
+                    let store = own_storage::enclosing_store(&path, marks);
+                    (store, own_storage::transience(&path))
+                };
+                let found = tokio::task::spawn_blocking(look).await;
+                let (store, transience) =
+                    found.map_err(|error| BackupError::Passing(error.to_string()))?;
+                if let (None, Some(why)) = (&store, transience) {
+                    return Err(BackupError::Refused(format!("{target} {why}")));
+                }
                 store.map(|store| format!("is inside {}, a directory of a store", store.display()))
             }
             Target::Bucket(bucket) => {
@@ -188,6 +194,14 @@ impl Archiver for StoreArchiver {
             location: location.map_err(|error| BackupError::Invalid(error.to_string()))?,
             secret_key: secret_key.map(SecretKey::new),
         })
+    }
+
+    async fn is_on_data_device(&self, access: &TargetAccess) -> bool {
+        let Ok(Target::Directory(path)) = read_target(&access.location) else {
+            return false;
+        };
+        let device = tokio::task::spawn_blocking(move || own_storage::device_of(&path)).await;
+        matches!(device, Ok(Some(device)) if self.store_devices.contains(&device))
     }
 
     async fn contents(
@@ -286,8 +300,17 @@ impl OpenTarget for OpenArchive {
         let Target::Directory(path) = target.clone() else {
             return self.archive.warning();
         };
-        let found = tokio::task::spawn_blocking(move || path.metadata()).await;
-        self.store_devices.contains(&found.ok()?.ok()?.dev()).then(|| {
+        let look = move || {
+            (
+                own_storage::transience(&path),
+                own_storage::device_of(&path),
+            )
+        };
+        let (transience, device) = tokio::task::spawn_blocking(look).await.ok()?;
+        if let Some(why) = transience {
+            return Some(format!("the backup target {target} {why}"));
+        }
+        self.store_devices.contains(&device?).then(|| {
             format!(
                 "the backup target {target} is on the same device as a data directory. They would fail together, so \
                  check that the right disk is mounted there"

@@ -25,6 +25,7 @@ pub mod first_placement;
 pub mod hung_dirs;
 pub mod identity;
 mod index_pointer;
+pub mod key_location;
 pub mod layout;
 pub mod master_key;
 pub mod metadata_files;

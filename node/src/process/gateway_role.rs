@@ -1,12 +1,11 @@
 //! The role that serves clients: its ports, and the gateway behind them.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use cairn_backup::StoreArchiver;
 use cairn_dirs::world::World;
-use cairn_dirs::{dir_probe, endpoint, identity, layout};
+use cairn_dirs::{endpoint, key_location};
 use cairn_gateway::{Gateway, Settings as S3Settings};
 use cairn_host::Fatal;
 
@@ -69,9 +68,7 @@ impl GatewayRole {
     }
 
     pub(crate) fn note_data_dirs(&mut self, dirs: &[PathBuf]) {
-        let found = dir_probe::on_each(dirs, |dir| dir.metadata().ok(), |_| true);
-        let found = found.into_iter().flatten().flatten();
-        self.data_devices = found.map(|dir| dir.dev()).collect();
+        self.data_devices = key_location::devices_of(dirs);
     }
 
     pub(super) fn open(
@@ -85,7 +82,7 @@ impl GatewayRole {
             Backend::Cluster(node) => node.gateway(self.settings, world),
         };
         // A complete backup must not be written into a directory of a store.
-        let archiver = StoreArchiver::new(&[identity::FILE, layout::OWNER], self.data_devices);
+        let archiver = StoreArchiver::new(key_location::STORE_MARKS, self.data_devices);
         builder.archiver = Some(Arc::new(archiver));
         builder.recorder = traces.map(Traces::recorder);
         builder.reset = self.clients.port.reset.take();

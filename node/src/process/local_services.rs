@@ -1,11 +1,13 @@
 //! The services that a process runs on its own disks.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use cairn_dirs::budget::ProcessBudget;
 use cairn_dirs::data_dirs::MetadataDirs;
 use cairn_dirs::fast_dirs::{FastDirs, MissingIndexDir};
 use cairn_dirs::identity::Directories;
+use cairn_dirs::key_location::{self, KeySource};
 use cairn_dirs::master_key;
 use cairn_dirs::metadata_keeper::{MetadataKeeper, Voter};
 use cairn_dirs::world::World;
@@ -36,6 +38,10 @@ pub(crate) struct OpenReplica<'a> {
     pub(crate) place: &'a MetadataDirs,
     /// The data directories that may get a copy.
     pub(crate) directories: Directories,
+    /// All data directories of the process.
+    pub(crate) all_directories: &'a Directories,
+    /// The value of `--master-key-file`.
+    pub(crate) key_file: Option<&'a Path>,
 }
 
 impl LocalServices {
@@ -70,10 +76,18 @@ impl LocalServices {
             host,
             place,
             directories,
+            all_directories,
+            key_file,
         } = replica;
+        let source = match (&given, key_file) {
+            (Some(_), Some(file)) => KeySource::File(file),
+            (Some(_), None) => KeySource::Environment,
+            (None, _) => KeySource::Store,
+        };
+        let location = key_location::locate(source, &all_directories.responding().paths);
         let recorded = recorded_check(&host);
         let keys = master_key::keys(given, place.key_dirs(), recorded.as_deref(), &world.entropy);
-        let keys = Arc::new(keys);
+        let keys = Arc::new(keys.with_location(location));
         let keeper = MetadataKeeper::new(voter, &host, place, directories, fast, &keys);
         let metadata = Metadata::new(host, Arc::clone(&world.clock))
             .with_keys(keys)

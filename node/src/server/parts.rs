@@ -88,6 +88,8 @@ pub(super) async fn open(
         host,
         place: &dirs,
         directories: directories.clone(),
+        all_directories: directories,
+        key_file: server.master_key_file.as_deref(),
     };
     let (metadata, keeper) = services.add_replica(replica, &fast, master_key, &server.build, world);
     let parts = Parts {

@@ -22,6 +22,10 @@ pub struct NewBackup {
     /// Whether the store continues in a target whose newest backup it does not know.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub take_over: bool,
+    /// Shows that the master key has a copy outside the store's disks: HMAC-SHA-256 of the text `cairn key copy proof 1`
+    /// under the 32 bytes of the key, in hexadecimal. The first use of a target may need it, once for each store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_proof: Option<String>,
 }
 
 /// Deletes old backups.
@@ -51,14 +55,16 @@ pub struct PruneRequest {
 }
 
 /// Sets the schedule of a target. Without any of the `keep` fields, it deletes no backup.
+///
+/// The lock, the verification and the `keep` fields of a previous schedule stay unless the request has other values.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewBackupSchedule {
     /// Where the backups are written.
     pub target: TargetChoice,
-    /// A duration with a unit, from `1m` to `366d`.
-    #[serde(deserialize_with = "crate::typed::text")]
-    #[schema(required)]
+    /// A duration with a unit, from `1m` to `366d`. Without it, the schedule stays as it is, and the request only gives
+    /// `key_proof` or new credentials for a known target.
+    #[serde(default, deserialize_with = "crate::typed::text")]
     pub every: Option<String>,
     /// The time of day in UTC, such as `02:30`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -75,7 +81,7 @@ pub struct NewBackupSchedule {
     /// The number of months whose newest good backup stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_monthly: Option<u64>,
-    /// The percentage of the target's data that is verified after each backup.
+    /// The percentage of the target's data that is verified after each backup. The default is 5, and 0 verifies nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify_percent: Option<u8>,
     /// For how long Object Lock protects all files of a backup. Locks cannot be shortened.
@@ -88,6 +94,47 @@ pub struct NewBackupSchedule {
     #[serde(default, deserialize_with = "crate::typed::size")]
     #[schema(schema_with = crate::typed::size_schema)]
     pub rate: Option<u64>,
+    /// Shows that the master key has a copy outside the store's disks: HMAC-SHA-256 of the text `cairn key copy proof 1`
+    /// under the 32 bytes of the key, in hexadecimal. The first use of a target may need it, once for each store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_proof: Option<String>,
+}
+
+/// The error code of a request that lacks a needed `key_proof`.
+pub const KEY_NOT_COPIED: &str = "MasterKeyNotCopied";
+
+/// A master key that exists only on the store's own disks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UncopiedKey {
+    /// The file with the key on a server.
+    pub file: String,
+    /// A target whose backups depend on the key. Null if the store has no target.
+    pub target: Option<String>,
+}
+
+impl UncopiedKey {
+    /// Returns the command that copies the key to the file `COPY`.
+    #[must_use]
+    pub fn copy_command(&self) -> String {
+        format!("install -m 600 {} COPY", crate::shell_word(&self.file))
+    }
+
+    /// Says why and how the operator copies the key.
+    #[must_use]
+    pub fn advice(&self) -> String {
+        format!(
+            "The master key exists only on the store's own disks, so no backup could be restored after their loss. On a \
+             server, run `{}`, where COPY is a file outside these disks and outside the backup target.",
+            self.copy_command()
+        )
+    }
+
+    /// Returns the command that proves the copy without changing a schedule, if the store has a target.
+    #[must_use]
+    pub fn proof_command(&self) -> Option<String> {
+        let target = crate::shell_word(self.target.as_ref()?);
+        Some(format!("cairn backup schedule {target} --key-copy COPY"))
+    }
 }
 
 /// The status of all targets.
@@ -98,6 +145,9 @@ pub struct BackupStatus {
     /// Whether the targets are hidden, because the store was restored and is not released.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unreleased: bool,
+    /// The master key, while the store waits for the proof that the key has a copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncopied_key: Option<UncopiedKey>,
 }
 
 /// The status of a target. It has no credentials.
@@ -175,7 +225,7 @@ pub struct BackupSchedule {
     /// The number of months whose newest good backup stays.
     #[serde(default)]
     pub keep_monthly: u64,
-    /// The percentage of the target's data that is verified after each backup.
+    /// The percentage of the target's data that is verified after each backup. Null if nothing is verified.
     pub verify_percent: Option<u8>,
     /// For how long each backup is locked.
     pub lock_seconds: Option<u64>,

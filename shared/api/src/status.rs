@@ -97,6 +97,8 @@ pub enum ProblemKind {
     BackupsDamaged,
     /// A target is a poor place for backups.
     BackupTargetUnsafe,
+    /// The backups depend on a master key that exists only on the store's own disks.
+    MasterKeyNotCopied,
     /// A problem that a client has found by itself, or a kind of a later release.
     #[default]
     #[serde(other)]

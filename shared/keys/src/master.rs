@@ -142,6 +142,18 @@ impl MasterKey {
         hex::encode(mac.get(..FINGERPRINT_LEN).unwrap_or_default())
     }
 
+    /// Shows that an operator has a copy of the master key, without revealing the key. The store never shows this value.
+    #[must_use]
+    pub fn proof_of_copy(&self) -> [u8; 32] {
+        hmac_sha256(self.as_bytes(), b"cairn key copy proof 1")
+    }
+
+    /// Whether `proof` was made from a copy of this key.
+    #[must_use]
+    pub fn is_copy_proven(&self, proof: &[u8]) -> bool {
+        self.proof_of_copy().as_slice().ct_eq(proof).into()
+    }
+
     /// The key that encrypts the secret keys of users. Every purpose has a key of its own.
     pub(crate) fn of_secrets(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(hmac_sha256(self.as_bytes(), b"cairn secret keys 1"))

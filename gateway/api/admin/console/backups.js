@@ -18,6 +18,8 @@ const state = ({ running, failure, overdue, last_backup: last, ...target }) => {
   if (failure || overdue) return h('span', { class: 'badge bad' }, failure ? 'failed' : 'overdue')
   if (target.damaged_backups) return h('span', { class: 'badge warn' }, `${number(target.damaged_backups)} damaged`)
   if (target.maintenance_failure || target.warning) return h('span', { class: 'badge warn' }, 'warning')
+  if (last?.importing_buckets) return h('span', { class: 'badge warn' }, 'incomplete')
+  if (target.uncopied_key) return h('span', { class: 'badge warn' }, 'key not copied')
   return last ? h('span', { class: 'badge good' }, 'ok') : '–'
 }
 
@@ -45,7 +47,11 @@ const COLUMNS = [
 // Returns the content of the section. A gateway of 0.2.0 behind the same load balancer reports no backups.
 export const backups = (cluster) => {
   if (!cluster.backups || cluster.backups.unreleased) return undefined
-  const { targets } = cluster.backups
-  const none = () => [h('p', {}, 'This store has no complete backup.'), command('cairn backup schedule TARGET --every 1d --keep 7')]
+  const { uncopied_key: key } = cluster.backups
+  const targets = cluster.backups.targets.map((target) => ({ ...target, uncopied_key: key }))
+  const none = () => [
+    h('p', {}, 'This store has no complete backup.', key && ` First copy its master key, ${key.file}, to a file COPY on another disk.`),
+    command(`cairn backup schedule TARGET --every 1d --keep 7${key ? ' --key-copy COPY' : ''}`),
+  ]
   return [h('h2', {}, 'Backups'), targets.length ? table('Backups', COLUMNS, targets) : none()]
 }

@@ -2,7 +2,7 @@
 //!
 //! One cause makes one problem, so an offline machine stands for all of its disks.
 
-use cairn_api::backups::BackupTargetStatus;
+use cairn_api::backups::{BackupStatus, BackupTargetStatus};
 use cairn_api::cluster::{Cluster, ClusterFault, ClusterOverview, Disk, Node};
 use cairn_api::names::PartNames;
 pub(crate) use cairn_api::shell_word;
@@ -36,7 +36,7 @@ pub(crate) fn find(overview: &ClusterOverview, survival: Option<&Survival>) -> V
     }
     found.extend(of_store(overview));
     match &overview.backups {
-        Some(backups) => found.extend(backups.targets.iter().flat_map(of_backup_target)),
+        Some(backups) => found.extend(of_backups(backups)),
         None => found.push(
             ProblemKind::BackupsUnknown
                 .problem(Warning, "The status of the backups cannot be read", "If this lasts, the log of the server that answered has the cause. Show the error:")
@@ -518,6 +518,20 @@ fn of_store(overview: &ClusterOverview) -> Vec<Problem> {
     found
 }
 
+fn of_backups(status: &BackupStatus) -> Vec<Problem> {
+    let mut found = Vec::new();
+    if let Some(key) = &status.uncopied_key
+        && let Some(command) = key.proof_command()
+    {
+        let title = "The master key of the backups has no known copy";
+        let text = paragraph(&[&key.advice(), "Then name the copy. No schedule changes:"]);
+        let problem = ProblemKind::MasterKeyNotCopied.problem(Warning, title, text);
+        found.push(problem.with_command(command));
+    }
+    found.extend(status.targets.iter().flat_map(of_backup_target));
+    found
+}
+
 fn of_backup_target(status: &BackupTargetStatus) -> Vec<Problem> {
     let target = &status.target;
     let mut found = Vec::from_iter(of_backup(status));
@@ -566,7 +580,14 @@ fn of_backup(status: &BackupTargetStatus) -> Option<Problem> {
             )
             .with_command(create)
         }
-        (None, _) if !status.overdue => return None,
+        (None, _) if !status.overdue => {
+            status
+                .last_backup
+                .as_ref()
+                .filter(|last| last.importing_buckets > 0)?;
+            let text = "The last backup was taken during a live import, and lacks the objects that had not arrived. Keep the source. When the import has finished, take a backup:";
+            problem(ProblemKind::BackupFailed, "incomplete", &[text]).with_command(create)
+        }
         (None, Some(running)) => {
             let state = format!("The job {} is {}.", running.job, running.status);
             let cause = sentence(running.problem.as_deref().unwrap_or_default());

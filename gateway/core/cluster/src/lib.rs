@@ -32,6 +32,7 @@ mod cors;
 mod faults;
 mod followers;
 mod info;
+mod key_copy;
 mod leaving;
 mod member_watch;
 mod refusal;

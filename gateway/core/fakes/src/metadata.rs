@@ -85,6 +85,7 @@ struct Control {
     interruptions: Vec<Interruption>,
     is_down: bool,
     is_keyless: bool,
+    key_place: Option<wire::MasterKeyPlace>,
     entries: u64,
     log: Vec<Command>,
     answered: u64,
@@ -217,6 +218,11 @@ impl FakeMetadata {
         self.control().is_keyless = keyless;
     }
 
+    /// Sets where the voters find the master key. At first it is supplied from outside the data disks.
+    pub fn set_key_place(&self, place: wire::MasterKeyPlace) {
+        self.control().key_place = Some(place);
+    }
+
     /// Returns the applied commands of gateways, in order.
     #[must_use]
     pub fn log(&self) -> Vec<Command> {
@@ -329,7 +335,10 @@ impl FakeMetadata {
         }
         if matches!(asked, Asked::GetMasterKey(_)) {
             let key = Bytes::copy_from_slice(master_key().as_bytes());
-            return Kind::MasterKey(wire::MasterKeyAnswer { key });
+            let place = self.control().key_place;
+            let place = place.unwrap_or(wire::MasterKeyPlace::Elsewhere).into();
+            let file = "/data/master-key".to_owned();
+            return Kind::MasterKey(wire::MasterKeyAnswer { key, place, file });
         }
         if let Asked::GetBackup(query) = asked {
             return Kind::Backup(backup(query.offset));

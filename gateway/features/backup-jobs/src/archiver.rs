@@ -24,6 +24,11 @@ pub trait Archiver: Debug + Send + Sync {
     /// `Invalid`.
     fn parse(&self, description: Value) -> Result<TargetAccess, BackupError>;
 
+    /// Returns whether a target, which need not exist yet, is on the device of one of this server's data directories.
+    async fn is_on_data_device(&self, _access: &TargetAccess) -> bool {
+        false
+    }
+
     /// See [`Backups::contents`](crate::Backups::contents).
     async fn contents(
         &self,

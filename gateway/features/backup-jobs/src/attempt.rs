@@ -64,7 +64,22 @@ impl Attempt {
             survey = self.survey(open).await.unwrap_or(survey);
         }
         survey.check_newest(&run.target)?;
+        self.check_imports()?;
         run.record(&|target| target.failure = None).await.map(drop)
+    }
+
+    /// A backup during a live import lacks objects, so whoever waits for it must not be told that it is complete. A schedule
+    /// goes on, because its retries would lack the objects too, and the status reports its backup as incomplete.
+    fn check_imports(&self) -> Result<(), BackupError> {
+        let made = self.run.state().details.backup.clone();
+        match made.filter(|made| made.importing_buckets > 0 && !self.specification.scheduled) {
+            Some(made) => Err(BackupError::Refused(format!(
+                "the backup {} was written while {} of the buckets were being imported, and lacks the objects that had not \
+                 arrived. Keep the source, and take another backup when the import has finished",
+                made.id, made.importing_buckets
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Returns the current schedule, if it has started this job.
@@ -163,7 +178,7 @@ impl Attempt {
     /// Verifies first, so that no intact backup gives way to a damaged one.
     async fn maintain(&self, open: &dyn OpenTarget, schedule: Schedule) -> Result<(), BackupError> {
         let run = &self.run;
-        if let Some(percent) = schedule.verify_percent {
+        if let Some(percent) = schedule.verified_percent() {
             run.state().details.phase = Phase::Verifying;
             let turn = target::read(&run.service, &run.target).await?.verifications;
             let bytes = open.verify(percent, turn).await?;

@@ -1,5 +1,6 @@
 //! Why a backup, or a request about backups, has failed.
 
+use cairn_api::backups::UncopiedKey;
 use cairn_job_runner::JobError;
 use cairn_objects::S3Error;
 
@@ -18,6 +19,9 @@ pub enum BackupError {
     /// Another attempt would fail in the same way.
     #[error("{0}")]
     Refused(String),
+    /// The first use of a target needs proof that the master key has a copy.
+    #[error("{} Then repeat the command with `--key-copy COPY`, or the request with `key_proof`", .0.advice())]
+    KeyNotCopied(UncopiedKey),
     /// Files of the target are damaged or missing.
     #[error("{0}")]
     Damaged(String),
@@ -43,6 +47,7 @@ impl BackupError {
             | Self::NoSuchTarget(_)
             | Self::Absent(_)
             | Self::Refused(_)
+            | Self::KeyNotCopied(_)
             | Self::Full(_)
             | Self::Damaged(_) => false,
             Self::Passing(_) | Self::Outdated => true,

@@ -16,6 +16,7 @@ mod contents;
 mod error;
 mod hold;
 mod job;
+mod key_copy;
 mod metrics;
 mod requests;
 mod retention;

@@ -6,13 +6,16 @@ use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
 use cairn_job_runner::{JobInfo, Jobs};
-use cairn_model::format_version::{LEVEL_OF_BACKUP_RETENTION, LEVEL_OF_COMPLETE_BACKUPS};
+use cairn_model::format_version::{
+    LEVEL_OF_BACKUP_RETENTION, LEVEL_OF_COMPLETE_BACKUPS, LEVEL_OF_SAFE_DEFAULTS,
+};
 use cairn_objects::S3Error;
 use cairn_service::Service;
 use serde_json::json;
 
 use crate::archiver::History;
 use crate::job::{self, Specification, Task};
+use crate::key_copy::KeyProof;
 use crate::retention::PruneOrder;
 use crate::schedule::Schedule;
 use crate::target::{self, Target};
@@ -25,6 +28,7 @@ use crate::{
 struct TargetOptions {
     take_over: bool,
     lock_seconds: Option<u64>,
+    key_proof: KeyProof,
 }
 
 /// A target as a request has found it.
@@ -126,11 +130,13 @@ impl Backups {
             rate,
             lock_seconds,
             take_over,
+            key_proof,
         } = new;
         check_rate(rate)?;
         let options = TargetOptions {
             take_over,
             lock_seconds,
+            key_proof: self.check_key_proof(key_proof.as_deref()).await?,
         };
         self.check_options(options).await?;
         let access = self.access(target).await?;
@@ -195,7 +201,8 @@ impl Backups {
         Ok(jobs.submit(origin, job).await?)
     }
 
-    /// Sets the schedule of a target. With a new interval or time of day, the first backup starts at once.
+    /// Sets the schedule of a target. With a new interval or time of day, the first backup starts at once. Without an
+    /// interval, the request only stores the proof of a key copy and the credentials.
     ///
     /// # Errors
     /// See [`BackupError`].
@@ -205,15 +212,27 @@ impl Backups {
         jobs: &Jobs,
         new: NewBackupSchedule,
     ) -> Result<(), BackupError> {
+        if new.every.is_none() {
+            return self.update_target(new).await;
+        }
         let schedule = Schedule::read(&new, self.service.clock.wall())?;
         check_rate(new.rate)?;
         let options = TargetOptions {
             take_over: new.take_over,
             lock_seconds: new.lock_seconds,
+            key_proof: self.check_key_proof(new.key_proof.as_deref()).await?,
         };
         self.check_options(options).await?;
         if !schedule.rule.is_plain() || new.at.is_some() || new.verify_percent.is_some() {
             require_retention_level(&self.service).await?;
+        }
+        if new.verify_percent == Some(0) {
+            // An older gateway would take 0 for a share.
+            let (what, refused) = ("Schedules without verification", "this request");
+            let views = &self.service.path.views;
+            views
+                .require_level(LEVEL_OF_SAFE_DEFAULTS, what, refused)
+                .await?;
         }
         let access = self.access(new.target).await?;
         let name = access.name.clone();
@@ -222,12 +241,61 @@ impl Backups {
         let set = |target: &mut Target| {
             target.rate = schedule.rate;
             let previous = target.schedule.filter(|_| !options.take_over);
-            target.schedule = Some(schedule.replacing(previous));
+            target.schedule = Some(schedule.inheriting(target.schedule).replacing(previous));
             Ok(())
         };
         target::update(&self.service, &name, &set).await?;
         let stored = target::stored(&self.service, &name).await?;
         self.start_if_due(jobs, &stored).await
+    }
+
+    /// Stores the proof of a key copy and new credentials for a known target, and leaves its schedule as it is.
+    async fn update_target(&self, new: NewBackupSchedule) -> Result<(), BackupError> {
+        let numbers = [
+            new.keep,
+            new.keep_daily,
+            new.keep_weekly,
+            new.keep_monthly,
+            new.lock_seconds,
+            new.rate,
+        ];
+        let has_settings = new.at.is_some() || new.verify_percent.is_some() || new.take_over;
+        let has_nothing = new.key_proof.is_none() && matches!(new.target, TargetChoice::Known(_));
+        if has_settings || has_nothing || numbers.iter().any(Option::is_some) {
+            let why = "every: a schedule needs an interval, as in 12h or 1d";
+            return Err(BackupError::Invalid(why.to_owned()));
+        }
+        let options = TargetOptions {
+            take_over: false,
+            lock_seconds: None,
+            key_proof: self.check_key_proof(new.key_proof.as_deref()).await?,
+        };
+        self.check_options(options).await?;
+        let (service, access) = (&self.service, self.access(new.target).await?);
+        cairn_identity::trail::target("backup-target", &access.name);
+        let stored = target::read(service, &access.name)
+            .await?
+            .access(service)
+            .await?;
+        let secret = |access: &TargetAccess| {
+            access
+                .secret_key
+                .as_ref()
+                .map(|key| key.as_bytes().to_vec())
+        };
+        if stored.location != access.location || secret(&stored) != secret(&access) {
+            self.register(access, options).await
+        } else {
+            // The target is not contacted, because its disk may be in a drawer.
+            self.record_proof(options).await
+        }
+    }
+
+    async fn record_proof(&self, options: TargetOptions) -> Result<(), BackupError> {
+        if options.key_proof == KeyProof::Valid {
+            self.record_key_copy().await?;
+        }
+        Ok(())
     }
 
     /// Ends the schedule of a target. Its backups stay.
@@ -344,7 +412,8 @@ impl Backups {
         };
         for _ in 0..tuning::WRITE_ATTEMPTS {
             if self.remember(&found, &sealed_secret).await? {
-                return Ok(());
+                // The client has judged the place of the copy for this target, so a refused target proves nothing.
+                return self.record_proof(options).await;
             }
         }
         Err(target::contended())
@@ -361,6 +430,9 @@ impl Backups {
             Ok(known) => self.open_same(&known, &access).await?,
             Err(BackupError::NoSuchTarget(_)) => {
                 check_count(&target::all(service).await?)?;
+                if options.key_proof == KeyProof::Absent {
+                    self.require_key_copy(&access).await?;
+                }
                 let archiver = self.archiver()?;
                 archiver.open(service, &access, Opening::OrCreate).await?
             }

@@ -37,6 +37,20 @@ impl KeepRule {
         })
     }
 
+    /// Takes the counts that this rule leaves out from `previous`. A rule that keeps all backups needs none.
+    pub(crate) fn inheriting(self, previous: Self) -> Self {
+        if self.keeps_all() {
+            return self;
+        }
+        let or = |count: u64, previous: u64| if count == 0 { previous } else { count };
+        Self {
+            keep: or(self.keep, previous.keep),
+            keep_daily: or(self.keep_daily, previous.keep_daily),
+            keep_weekly: or(self.keep_weekly, previous.keep_weekly),
+            keep_monthly: or(self.keep_monthly, previous.keep_monthly),
+        }
+    }
+
     pub(crate) fn keeps_all(self) -> bool {
         self == Self::default()
     }

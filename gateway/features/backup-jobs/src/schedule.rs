@@ -20,6 +20,7 @@ pub(crate) struct Schedule {
     pub(crate) at_minute: Option<u64>,
     #[serde(flatten)]
     pub(crate) rule: KeepRule,
+    /// What the operator has chosen. 0 turns the verification off.
     pub(crate) verify_percent: Option<u8>,
     pub(crate) lock_seconds: Option<u64>,
     /// The rate limit in bytes per second.
@@ -73,11 +74,8 @@ impl Schedule {
                 "at: the interval must be whole days or divide a day, such as 7d or 6h",
             ));
         }
-        if new
-            .verify_percent
-            .is_some_and(|percent| !(1..=100).contains(&percent))
-        {
-            return Err(invalid("verify_percent: expected a number from 1 to 100"));
+        if new.verify_percent.is_some_and(|percent| percent > 100) {
+            return Err(invalid("verify_percent: expected a number from 0 to 100"));
         }
         let midnight_ms = now_ms - now_ms % (DAY_SECONDS * 1_000);
         Ok(Self {
@@ -90,6 +88,24 @@ impl Schedule {
             since_ms: at_minute.map_or(now_ms, |minute| midnight_ms + minute * 60_000),
             started_ms: None,
         })
+    }
+
+    /// Returns the share of the target's data that is verified after each backup, unless the operator has turned that off.
+    pub(crate) fn verified_percent(&self) -> Option<u8> {
+        let percent = self.verify_percent.unwrap_or(tuning::VERIFY_PERCENT);
+        (percent > 0).then_some(percent)
+    }
+
+    /// Keeps each protection of the previous schedule that the request has left out. Otherwise a command that only changes
+    /// the interval would end the locks, or delete the monthly backups.
+    pub(crate) fn inheriting(mut self, previous: Option<Self>) -> Self {
+        if let Some(previous) = previous {
+            let verified = previous.verify_percent.filter(|percent| *percent > 0);
+            self.verify_percent = self.verify_percent.or(verified);
+            self.lock_seconds = self.lock_seconds.or(previous.lock_seconds);
+            self.rule = self.rule.inheriting(previous.rule);
+        }
+        self
     }
 
     /// Continues the periods of the previous schedule, unless the timing has changed.
@@ -209,6 +225,7 @@ mod tests {
         let stored = r#"{"every_seconds":60,"keep":7,"rate":null,"since_ms":1,"started_ms":2}"#;
         let schedule: Schedule = serde_json::from_str(stored).unwrap();
         assert!(schedule.rule.is_plain());
+        assert_eq!(schedule.verified_percent(), Some(5));
         assert_eq!(serde_json::json!(schedule)["keep"], 7);
     }
 

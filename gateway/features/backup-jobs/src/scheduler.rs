@@ -32,7 +32,9 @@ impl Backups {
                 watched.remove(&forgotten);
             }
             // Without the metadata, the metrics keep their last values.
-            if let Ok(status) = self.status().await {
+            if let Ok(known) = self.known_targets().await
+                && let Ok(status) = self.status_of_targets(&known).await
+            {
                 metrics::show(registry, &status);
                 for one in status.targets {
                     if watched.insert(one.target.clone()) {

@@ -106,7 +106,7 @@ fn status_of(known: &Target, now_ms: u64) -> BackupTargetStatus {
             keep_daily: schedule.rule.keep_daily,
             keep_weekly: schedule.rule.keep_weekly,
             keep_monthly: schedule.rule.keep_monthly,
-            verify_percent: schedule.verify_percent,
+            verify_percent: schedule.verified_percent(),
             lock_seconds: schedule.lock_seconds,
             rate: schedule.rate,
             next: Some(time(schedule.next_ms(known.failure.as_ref(), now_ms))),
@@ -133,17 +133,33 @@ impl Backups {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn status(&self) -> Result<BackupStatus, S3Error> {
+        let known = self.known_targets().await?;
+        let mut status = self.status_of_targets(&known).await?;
+        // A restored store has proven the copy of its key.
+        if !status.unreleased {
+            status.uncopied_key = self.uncopied_key(&known).await?;
+        }
+        Ok(status)
+    }
+
+    /// Returns the targets that are not forgotten.
+    pub(crate) async fn known_targets(&self) -> Result<Vec<Target>, S3Error> {
+        let all = target::all(&self.service).await?.into_iter();
+        let all = all.map(|stored| stored.document);
+        Ok(all.filter(|known| !known.is_forgotten).collect())
+    }
+
+    /// Returns the status without the part about the master key.
+    pub(crate) async fn status_of_targets(&self, all: &[Target]) -> Result<BackupStatus, S3Error> {
         let service = &self.service;
-        let mut all = target::all(service).await?;
         // The targets of a rehearsal are those of the original, which the advice to forget them could reach.
         let unreleased = !all.is_empty() && service.path.views.is_unreleased().await?;
-        all.retain(|stored| !unreleased && !stored.document.is_forgotten);
+        let shown = if unreleased { &[] } else { all };
         let now_ms = service.clock.wall();
         let mut targets = Vec::new();
-        for stored in all {
-            let known = stored.document;
-            let mut status = status_of(&known, now_ms);
-            let job = open_job(service, &known).await?;
+        for known in shown {
+            let mut status = status_of(known, now_ms);
+            let job = open_job(service, known).await?;
             status.running = job.map(|job| running(job, now_ms));
             targets.push(status);
         }
@@ -151,6 +167,7 @@ impl Backups {
         Ok(BackupStatus {
             targets,
             unreleased,
+            uncopied_key: None,
         })
     }
 }

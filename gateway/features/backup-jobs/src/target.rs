@@ -211,6 +211,11 @@ impl Target {
         })
     }
 
+    /// Returns whether the target was last found on the storage of the server itself. A directory has no other warnings.
+    pub(crate) fn is_on_own_disks(&self) -> bool {
+        self.name.starts_with('/') && self.warning.is_some()
+    }
+
     /// The error if this server finds another target in the place of this one, or none.
     pub(crate) fn absent(&self) -> BackupError {
         BackupError::Absent(format!(

@@ -1,6 +1,7 @@
 //! Jobs and schedules in simulated time, with a target that only counts its backups.
 
 mod fixture;
+mod safe_defaults;
 
 use std::time::Duration;
 

@@ -72,3 +72,7 @@ pub(crate) const ROLL_CALL_CHECKS: u32 = 4;
 pub(crate) const ROLL_CALL_EVERY_CHECKS: u32 = 20;
 /// The pause after a failed scheduled backup. It doubles with each failure.
 pub(crate) const RETRY_MS: u64 = 5 * 60_000;
+/// How long the status of a store without targets waits to learn where the master key is.
+pub(crate) const KEY_LOCATION_WITHIN: Duration = Duration::from_secs(1);
+/// The share of a target's data that a schedule verifies after each backup, unless the operator chooses another.
+pub(crate) const VERIFY_PERCENT: u8 = 5;

@@ -115,7 +115,10 @@ impl MetadataService for StoppedStore {
             (Some(Query::GetCluster(_)), _) => Some(Answer::Cluster(virtual_cluster())),
             (Some(Query::GetMasterKey(_)), Some(key)) => {
                 let key = Bytes::copy_from_slice(key.as_bytes());
-                Some(Answer::MasterKey(wire::MasterKeyAnswer { key }))
+                Some(Answer::MasterKey(wire::MasterKeyAnswer {
+                    key,
+                    ..Default::default()
+                }))
             }
             // The gateway would repeat the query after any other error.
             _ => {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use cairn_api::backups::{BackupStatus, NewBackup, NewBackupSchedule, PruneRequest};
+use cairn_api::backups::{
+    BackupStatus, KEY_NOT_COPIED, NewBackup, NewBackupSchedule, PruneRequest,
+};
 use cairn_api::jobs::Job;
 use cairn_backup_jobs::BackupError;
 use cairn_requests::{json, trail};
@@ -26,6 +28,7 @@ impl From<BackupError> for ApiError {
             BackupError::Store(error) => return error.into(),
             BackupError::Invalid(why) => return Self::invalid(why),
             BackupError::NoSuchTarget(_) => (StatusCode::NOT_FOUND, "NoSuchTarget"),
+            BackupError::KeyNotCopied(_) => (StatusCode::CONFLICT, KEY_NOT_COPIED),
             BackupError::Absent(_)
             | BackupError::Refused(_)
             | BackupError::Full(_)
@@ -72,7 +75,8 @@ pub(crate) async fn show(
 /// Submits a job that takes a complete backup
 ///
 /// The job waits for earlier jobs on the same target. Its `details` are `BackupDetails`, its `bytes` count what was written
-/// to the target, and its `objects` are an estimate. A backup with gaps ends with the status `failed`.
+/// to the target, and its `objects` are an estimate. A backup with gaps, or during a live import, ends with the status
+/// `failed`.
 #[utoipa::path(
     post, path = "/v1/backups", operation_id = "createBackup", tag = "backups",
     request_body(content = NewBackup, example = json!({"target": "/mnt/backup", "rate": "50MB"})),

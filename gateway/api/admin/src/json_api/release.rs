@@ -44,6 +44,8 @@ pub(crate) async fn release(
     let document = admit(&gateway, request).await?;
     super::require_empty(&document)?;
     if gateway.service.path.views.is_unreleased().await? {
+        // The restore has read the backup with a key that the operator has supplied.
+        gateway.backups.record_key_copy().await?;
         gateway.service.cluster().release_restore().await?;
     }
     answer(&gateway).await

@@ -50,6 +50,7 @@ pub(super) struct Contents {
     pub(super) kept: Vec<u64>,
     pub(super) last_plan: Option<PrunePlan>,
     pub(super) has_versioning: bool,
+    pub(super) importing_buckets: u64,
     pub(super) prune_error: Option<BackupError>,
     pub(super) damaged: Vec<BackupName>,
     /// Damage that the next verification finds.
@@ -197,7 +198,7 @@ impl OpenTarget for FakeTarget {
             objects: 7,
             chunks: 7,
             gaps: u64::from(fault == Some(Fault::Gaps)),
-            importing_buckets: 0,
+            importing_buckets: lock(&self.0).importing_buckets,
         };
         lock(&self.0).manifests.push(made.clone());
         if fault == Some(Fault::AfterManifest) {

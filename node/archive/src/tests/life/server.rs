@@ -132,6 +132,10 @@ async fn submit(
             if command == Command::SetLockingSchedule {
                 request["lock_seconds"] = json!(LOCK_DAYS * DAY.as_secs());
             }
+            if command == Command::SetSchedule {
+                // A previous schedule would pass on its lock.
+                backups.delete_schedule(TARGET).await.ok();
+            }
             backups
                 .put_schedule(jobs, from_value(request).unwrap())
                 .await
