@@ -4,6 +4,7 @@ use std::process::Command;
 
 use cairn_compat_suite::Call;
 use cairn_compat_suite::sigv4::Credentials;
+use cairn_tests::backups::with_key_copy;
 use cairn_tests::binary;
 use cairn_tests::s3::make_bucket;
 use cairn_tests::server::Site;
@@ -170,6 +171,6 @@ fn control_of_backups_suffices_to_change_a_schedule() {
         .arg(site.home().join("backups"))
         .env("CAIRN_ROOT_ACCESS_KEY", element(&key, "AccessKeyId"))
         .env("CAIRN_ROOT_SECRET_KEY", element(&key, "SecretAccessKey"));
-    assert!(must_run(&mut command).contains("backups"));
+    assert!(must_run(with_key_copy(&mut command, &site.directories[0])).contains("backups"));
     server.stop();
 }

@@ -8,7 +8,7 @@ use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::bucket::{BucketNameKey, BucketNameRow};
 use cairn_state::keyspace::change::{ReaderKey, ReaderRow};
 use cairn_store::{Batch, OrderedStore as _};
-use cairn_tests::backups::backup;
+use cairn_tests::backups::{backup, with_key_copy};
 use cairn_tests::binary;
 use cairn_tests::cluster::{Member, with_credentials};
 use cairn_tests::objects::Objects;
@@ -41,7 +41,7 @@ macro_rules! tested_in {
 tested_in! {
     "advice.rs": MachineOffline, MachineInMaintenance, DiskFailed, DiskLost, Layout, NoRedundancy, StoreTime, SitesCutOff,
         CollectionPaused, BackupFailed, BackupOverdue, BackupUpkeepFailed, BackupsDamaged, BackupTargetUnsafe, MachineJoining,
-        DataMovement, AuditFailed, BackupsUnknown;
+        DataMovement, AuditFailed, BackupsUnknown, MasterKeyNotCopied;
     "backup_restore.rs": RestoreUnreleased;
     "lost_shards.rs": Repair;
     "peers.rs": MachineReplaced;
@@ -277,7 +277,10 @@ fn the_advice_about_backups_names_their_target() {
         command.arg(&target).args(["--keep", "9"]);
         command
     };
-    must_run(backup(&server, "create").arg(&target));
+    must_run(with_key_copy(
+        backup(&server, "create").arg(&target),
+        &site.directories[0],
+    ));
     assert_eq!(operator.sees(ProblemKind::BackupTargetUnsafe).command, None);
 
     fs::rename(&target, &away).unwrap();
@@ -307,6 +310,32 @@ fn the_advice_about_backups_names_their_target() {
 }
 
 #[test]
+fn a_target_from_before_the_proof_asks_for_a_copy_of_the_master_key() {
+    let mut site = Site::new(1);
+    let (key, target) = (site.home().join("key"), site.home().join("target"));
+    fs::write(&key, "7".repeat(64)).unwrap();
+    let arguments = site.arguments.clone();
+    site.add_arguments(&["--master-key-file", key.to_str().unwrap()]);
+    let server = site.start();
+    must_run(backup(&server, "create").arg(&target));
+    server.stop();
+
+    fs::rename(&key, site.directories[0].join("master-key")).unwrap();
+    site.arguments = arguments;
+    let server = site.start();
+    must_run(backup(&server, "create").arg(&target));
+    let operator = Operator::of(&server);
+    let problem = operator.sees(ProblemKind::MasterKeyNotCopied);
+    must_run(operator.command_in(&problem).current_dir(site.home()));
+    must_run(
+        operator
+            .shell(&problem.command.unwrap())
+            .current_dir(site.home()),
+    );
+    operator.sees_the_end_of(ProblemKind::MasterKeyNotCopied);
+}
+
+#[test]
 fn a_long_pause_asks_for_the_clock_and_for_a_backup() {
     let Some(faketime) = Tool::Faketime.find() else {
         return skip::missing_tool("faketime");
@@ -315,7 +344,11 @@ fn a_long_pause_asks_for_the_clock_and_for_a_backup() {
         must_run(Command::new(faketime).args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]));
     let mut site = Site::new(1);
     let server = site.start();
-    must_run(backup(&server, "create").arg(site.home().join("target")));
+    let mut create = backup(&server, "create");
+    must_run(with_key_copy(
+        create.arg(site.home().join("target")),
+        &site.directories[0],
+    ));
     server.stop();
 
     let preload = format!("LD_PRELOAD={}", library.trim());

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use cairn_compat_suite::{Call, Signing};
+use cairn_tests::backups::with_key_copy;
 use cairn_tests::binary;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
@@ -62,7 +63,10 @@ fn a_backup_in_a_directory_is_of_one_moment_and_the_next_one_sends_what_is_new()
     let target = directory.to_str().unwrap();
     assert!(must_run(&mut server.admin(&["cluster"])).contains("has no complete backup"));
     let inside = site.directories[1].join("backup");
-    let refused = must_fail(&mut backup(&server, &["create", inside.to_str().unwrap()]));
+    let refused = must_fail(with_key_copy(
+        &mut backup(&server, &["create", inside.to_str().unwrap()]),
+        &site.directories[0],
+    ));
     assert!(
         refused.contains("a directory of a store") && !inside.exists(),
         "{refused}"
@@ -73,7 +77,13 @@ fn a_backup_in_a_directory_is_of_one_moment_and_the_next_one_sends_what_is_new()
     let mut changed = Objects::new(&server.client, "changed");
     changed.write(&server.client, &[LENGTH + 1; OBJECTS / 2]);
     let slow = ["create", "backup", "--rate", "100kB", "--detach"];
-    let first = must_run(backup(&server, &slow).current_dir(site.home()));
+    let mut slow = backup(&server, &slow);
+    let refused = must_fail(slow.current_dir(site.home()));
+    assert!(
+        refused.contains("--key-copy COPY") && !directory.exists(),
+        "{refused}"
+    );
+    let first = must_run(with_key_copy(&mut slow, &site.directories[0]));
     job_when(&server, &first, |job| job["details"]["phase"] == "chunks");
     changed.delete(&server.client);
     must_put(&server.client, &kept.path("0000"), &[7; 10_000]);
@@ -125,8 +135,17 @@ fn a_prune_says_that_a_bucket_with_versioning_keeps_the_bytes() {
         assert!(output.status.success(), "{output:?}");
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     };
+    must_run(with_key_copy(
+        with_target_keys(&mut backup(&server, &["create", &target])),
+        &site.directories[0],
+    ));
     create();
-    create();
+    // New keys are tried and stored also without a new schedule.
+    let mut wrong_keys = backup(&server, &["schedule", &target]);
+    let refused = must_fail(
+        with_target_keys(&mut wrong_keys).env("CAIRN_TARGET_SECRET_KEY", "another-secret"),
+    );
+    assert!(refused.contains("SignatureDoesNotMatch"), "{refused}");
     assert!(!prune(&["--dry-run"]).contains("noncurrent versions"));
     let mut enable = Command::new(binary::cairn());
     give_credentials(&mut enable);
@@ -153,12 +172,17 @@ fn a_scheduled_backup_to_another_store_resumes_after_a_kill() {
     // Both stores have the same keys and the same bucket name.
     make_bucket(&far.client, "photos");
     let own = format!("{}/photos/cairn", server.endpoint);
-    let refused = must_fail(with_target_keys(&mut backup(&server, &["create", &own])));
+    let refused = must_fail(with_key_copy(
+        with_target_keys(&mut backup(&server, &["create", &own])),
+        &site.directories[0],
+    ));
     assert!(refused.contains("is a bucket of this store"), "{refused}");
 
     let target = format!("{}/photos/cairn", far.endpoint);
     let daily = ["schedule", &target, "--every", "1d", "--keep", "2"];
-    must_run(with_target_keys(&mut backup(&server, &daily)).args(["--rate", "400kB"]));
+    let mut slow = backup(&server, &daily);
+    with_target_keys(&mut slow).args(["--rate", "400kB"]);
+    must_run(with_key_copy(&mut slow, &site.directories[0]));
     let name = eventually("the backup runs", HANG_LIMIT, || {
         let status = must_run(&mut backup(&server, &["schedule", "--json"]));
         assert!(!status.contains(SECRET_KEY));

@@ -161,7 +161,9 @@ fn everything_is_restored_on_other_disks_and_stays_quiet_until_the_release() {
     );
     assert!(!site.printed().contains("ERROR"), "{}", site.printed());
 
-    must_run(&mut backup(&server, "release"));
+    let refused = must_fail(&mut backup(&server, "release"));
+    assert!(refused.contains("cairn backup release --yes"), "{refused}");
+    must_run(backup(&server, "release").arg("--yes"));
     hook.must_be_called("the event is delivered");
     far.must_be_called("the new version is replicated");
     assert!(!must_run(&mut status).contains("not released"));
@@ -261,7 +263,7 @@ fn a_cluster_is_restored_as_one_server_which_grows_again() {
     objects.write(&second.client, &[200_000]);
     objects.must_be_there(&second.client, HANG_LIMIT, "grown");
     assert!(must_run(&mut second.admin(&["cluster"])).contains("not released"));
-    must_run(&mut backup(&second, "release"));
+    must_run(backup(&second, "release").arg("--yes"));
     SitePair::wait_for(
         &server.client,
         "v1/cluster",
@@ -302,7 +304,7 @@ fn a_restored_site_catches_up_only_after_its_release() {
     let status = |call: Call| east.client.send(&call).unwrap().status;
     assert_eq!(status(Call::new("GET", "shared/after")), 404);
     assert_eq!(status(s3::put("shared/early", Vec::new())), 503);
-    assert!(must_run(&mut backup(&east, "release")).contains("west"));
+    assert!(must_run(backup(&east, "release").arg("--yes")).contains("west"));
     must_get(&east, "shared/after", &after);
     must_put(&east.client, "shared/new", &before);
     must_get(&west, "shared/new", &before);

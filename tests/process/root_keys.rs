@@ -57,7 +57,10 @@ fn a_restored_store_follows_the_variables_of_minio_if_the_original_did() {
         let dir = site.directories[0].clone();
         let [backup, restored] = ["backup", "restored"].map(|name| site.home().join(name));
         let server = start(&mut site, names, LEAKED);
-        run(&["backup", "create", "--dir"], &[&dir, &backup]);
+        let copy = dir.with_file_name("key");
+        std::fs::copy(dir.join("master-key"), &copy).unwrap();
+        let copy = format!("--key-copy={}", copy.display());
+        run(&["backup", "create", &copy, "--dir"], &[&dir, &backup]);
         server.stop();
         let key = format!("--master-key-file={}/master-key", dir.display());
         run(&["backup", "restore", &key], &[&backup, &restored]);

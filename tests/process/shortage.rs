@@ -10,6 +10,7 @@ use cairn_compat_suite::Call;
 use cairn_compat_suite::checksums::sha256_hex;
 use cairn_recovery::backup_dir::newest_state;
 use cairn_store::{Batch, LsmSettings, LsmStore, OrderedStore as _};
+use cairn_tests::backups::with_key_copy;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site, give_credentials};
@@ -108,7 +109,11 @@ fn a_server_outlasts_a_file_system_that_another_program_has_filled() {
         command.args(["backup", action]).arg(&target);
         command
     };
-    must_run(backup("create").args(["--endpoint", &server.endpoint]));
+    let mut create = backup("create");
+    must_run(with_key_copy(
+        create.args(["--endpoint", &server.endpoint]),
+        &site.directories[0],
+    ));
     must_run(backup("verify").arg("--dir").args(site.directories.first()));
     must_run(backup("prune").args(["--keep", "1", "--endpoint", &server.endpoint]));
     update();

@@ -1,5 +1,6 @@
 //! Takes complete backups of servers, and restores them.
 
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -33,8 +34,11 @@ impl SavedStore {
     #[must_use]
     pub fn take(site: &Site, server: &Server<'_>) -> Self {
         let saved = Self::at(site.home());
-        must_run(backup(server, "create").arg(&saved.target));
         let first = site.directories.first().expect("the site has a directory");
+        must_run(with_key_copy(
+            backup(server, "create").arg(&saved.target),
+            first,
+        ));
         std::fs::copy(first.join("master-key"), &saved.key).expect("the key is copied");
         saved
     }
@@ -67,4 +71,15 @@ pub fn backup(server: &Server<'_>, subcommand: &str) -> Command {
     give_credentials(&mut command);
     command.args(["backup", subcommand, "--endpoint", &server.endpoint]);
     command
+}
+
+/// Pipes the master key of a data directory into `--key-copy`, as a password manager would. The command can run only once.
+///
+/// # Panics
+/// The directory has no master key.
+pub fn with_key_copy<'c>(command: &'c mut Command, data_dir: &Path) -> &'c mut Command {
+    let key = std::fs::read(data_dir.join("master-key")).expect("the directory has the key");
+    let (reader, mut writer) = std::io::pipe().expect("a pipe is created");
+    writer.write_all(&key).expect("the key fits into the pipe");
+    command.args(["--key-copy", "-"]).stdin(reader)
 }

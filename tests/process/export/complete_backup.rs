@@ -5,6 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::give_credentials;
 
+use cairn_tests::backups::with_key_copy;
+
 use super::*;
 use crate::minio::Minio;
 
@@ -12,6 +14,9 @@ fn backup(words: &[&str], target: &OsStr, dir: &Path) -> Command {
     let mut command = Command::new(binary::cairn());
     command.arg("backup").args(words).arg(target);
     give_credentials(command.arg("--dir").arg(dir));
+    if words == ["create"] {
+        with_key_copy(&mut command, dir);
+    }
     command
 }
 

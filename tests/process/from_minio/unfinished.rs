@@ -4,6 +4,7 @@ use std::process::Command;
 
 use cairn_compat_suite::checksums::content_md5;
 use cairn_compat_suite::{Call, Signing};
+use cairn_tests::backups::with_key_copy;
 use cairn_tests::binary;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
@@ -89,8 +90,10 @@ fn nothing_takes_the_copied_objects_for_the_whole_bucket() {
     let past = get("plain").header("x-cairn-as-of", "2020-01-01T00:00:00Z");
     assert_eq!(status(&server.client, &past), 409);
     let target = site.home().join("backup").display().to_string();
+    let mut create = cairn(&site, &format!("backup create {target} --dir data"));
+    let said = must_fail(with_key_copy(&mut create, &site.home().join("data/.cairn")));
+    assert!(said.contains("were being imported"), "{said}");
     for line in [
-        format!("backup create {target} --dir data"),
         "admin cluster --dir data".to_owned(),
         format!("backup verify {target} --dir data/.cairn"),
         format!(

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use cairn_compat_suite::Call;
+use cairn_tests::backups::with_key_copy;
 use cairn_tests::binary;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{list_all, make_bucket, must_put};
@@ -152,7 +153,10 @@ fn an_import_keeps_an_object_that_was_rolled_back_from_a_backup() {
         must_put(&source.client, "photos/a", content.as_bytes());
         must_run(&mut import(&[]));
         if content == "good" {
-            must_run(&mut backup(&["create"]));
+            must_run(with_key_copy(
+                &mut backup(&["create"]),
+                &site.directories[0],
+            ));
         }
     }
     must_run(backup(&["recover", "--overwrite"]).arg("s3://photos/a"));

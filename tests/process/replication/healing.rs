@@ -1,6 +1,6 @@
 //! The source loses data, and gets it back from its replicas and from a backup.
 
-use cairn_tests::backups::backup;
+use cairn_tests::backups::{backup, with_key_copy};
 use cairn_tests::damage;
 use cairn_tests::random::Random;
 use cairn_tests::tools::{must_fail, must_run};
@@ -37,7 +37,11 @@ fn lost_data_is_healed_from_a_replica_or_a_backup_and_the_rest_is_named() {
         "{said}"
     );
     must_run(&mut pair.source.admin(&["bucket", "compression", BUCKET, "off"]));
-    must_run(backup(&pair.source, "create").arg(sites[0].home().join("backups")));
+    let mut create = backup(&pair.source, "create");
+    must_run(with_key_copy(
+        create.arg(sites[0].home().join("backups")),
+        &sites[0].directories[0],
+    ));
     put(pair.here(), "nowhere", content(4));
     must(pair.here(), &bucket::rule(""));
     put(pair.here(), "copied", content(2));
