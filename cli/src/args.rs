@@ -527,11 +527,11 @@ pub(crate) struct ServerArgs {
     /// cluster member
     #[arg(long)]
     pub(crate) bootstrap: Option<PathBuf>,
-    /// Erasure-coding scheme for a new store as data+parity shards, for example 4+2. Use `cairn admin coding set` to
-    /// change it later
+    /// Erasure-coding scheme as data+parity shards, for example 4+2. Applies to a new store, and is required when added
+    /// disks or machines would make a store less safe. Otherwise use `cairn admin coding set` to change the scheme
     #[arg(long, value_parser = parse::coding)]
     pub(crate) coding: Option<Coding>,
-    /// Failure domain for a new store: disk, node or zone. Defaults to node with several --peers, and otherwise to disk.
+    /// Failure domain of that scheme: disk, node or zone. Defaults to node with several machines, and otherwise to disk.
     /// Both node and zone require --advertise
     #[arg(long, value_name = "DOMAIN", value_parser = parse::level)]
     pub(crate) failure_domain: Option<DomainLevel>,
@@ -659,7 +659,8 @@ pub(crate) struct StorageNodeArgs {
     /// Create a new cluster unless the directory already belongs to one. Implies --metadata
     #[arg(long)]
     pub(crate) init: bool,
-    /// Erasure-coding scheme for the new cluster as data+parity shards. Defaults to 4+2. Used with --init
+    /// Erasure-coding scheme for the new cluster as data+parity shards. Defaults to 4+2. Used with --init. When joining
+    /// a cluster that would not survive the loss of this node, its current scheme accepts that risk
     #[arg(long, value_parser = parse::coding)]
     pub(crate) coding: Option<Coding>,
     /// Failure domain for the new cluster: disk, node (the default) or zone. Each shard of a chunk is placed in a

@@ -41,6 +41,7 @@
 //! | [`room`], [`levels`] | the members' free disk space and feature levels |
 //! | [`gateways`] | the gateways of older builds, which keep the feature level low |
 //! | [`offline`] | reads the rows of a stopped voter |
+//! | [`stored_class`] | finds the erasure-coding scheme in the same files |
 //! | [`disk_counters`] | finds the counters of the disks in the files of a stopped voter |
 //! | [`new_voter`] | creates a single voter from restored rows |
 
@@ -94,6 +95,7 @@ mod set_aside;
 mod settings;
 mod stall;
 mod standing;
+mod stored_class;
 mod stores;
 mod suspension;
 mod transfer;
@@ -131,6 +133,7 @@ pub use set_aside::{
     SET_ASIDE, abandon_history, give_up_files, is_rejoining, rejoins_after, take_back,
 };
 pub use settings::RaftSettings;
+pub use stored_class::stored_standard_class;
 pub use transport::{RaftTransport, TransportError};
 pub use types::{EntryBytes, RaftNode, Reply, TypeConfig};
 pub use vitals::Impairment;

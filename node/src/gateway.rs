@@ -5,6 +5,7 @@ use std::pin::Pin;
 
 use async_trait::async_trait;
 use cairn_dirs::budget::ProcessBudget;
+use cairn_dirs::growth::SchemeChoice;
 use cairn_dirs::identity::node_dir::NodeAddresses;
 use cairn_dirs::world::World;
 use cairn_dirs::{endpoint, file_permissions};
@@ -38,6 +39,7 @@ async fn run_until_stopped(settings: GatewaySettings) -> Result<(), Fatal> {
     let dirs = std::slice::from_ref(&settings.dir);
     file_permissions::check(dirs)?;
     let newcomer = Newcomer {
+        machine: None,
         roles: Roles::of(&[Role::Gateway]),
         zone: &settings.zone,
         addresses: None,
@@ -52,6 +54,7 @@ async fn run_until_stopped(settings: GatewaySettings) -> Result<(), Fatal> {
     gateway.load_certificate(&settings.serve, dirs, &world)?;
     // Nobody calls a gateway, so it advertises no address.
     let port = NodePort {
+        choice: SchemeChoice::default(),
         addresses: NodeAddresses {
             advertised: String::new(),
             listen: ANY_ADDRESS,

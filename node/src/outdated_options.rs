@@ -1,4 +1,5 @@
-//! Warns of `--coding` and `--failure-domain` if the store has others. They count only when a store is created.
+//! Warns of `--coding` and `--failure-domain` if the store has others. They count only when a store is created, or
+//! gets hardware that would make it less safe.
 
 use cairn_membership::{REFRESH_EVERY, startup_calls};
 use cairn_model::Coding;

@@ -15,6 +15,7 @@ mod ignored_keys;
 mod machine;
 mod membership;
 mod parts;
+mod planned_scheme;
 mod survival;
 
 use std::future::pending;
@@ -28,10 +29,11 @@ use cairn_declarations::{buckets, users};
 use cairn_dirs::budget::ProcessBudget;
 use cairn_dirs::credentials::{Credentials, KeySource, Origin, REMAINING_ACCESS};
 use cairn_dirs::fast_dirs::FastDirs;
+use cairn_dirs::growth::{self, Scheme};
 use cairn_dirs::hung_dirs::{self, Needed};
 use cairn_dirs::identity::{Directories, new_store, node_dir};
 use cairn_dirs::world::World;
-use cairn_dirs::{dir_probe, endpoint, file_permissions, master_key};
+use cairn_dirs::{dir_probe, endpoint, file_permissions, lone_disk, master_key};
 use cairn_gateway::Gateway;
 use cairn_host::Fatal;
 use cairn_membership::startup_calls;
@@ -85,7 +87,8 @@ async fn run_until_stopped(
         None => None,
     };
     let member = membership.as_ref().and_then(|one| one.node_dir.as_ref());
-    let directories = open_directories(&mut settings, member, &world)?.with_hung(hung);
+    let (directories, planned) = open_directories(&mut settings, membership.as_ref(), &world)?;
+    let directories = directories.with_hung(hung);
     gateway.load_certificate(&settings.serve, &directories.paths, &world)?;
     let mut budget = ProcessBudget::establish(settings.memory, directories.count());
     budget.preset = settings.serve.gateway.preset;
@@ -107,6 +110,7 @@ async fn run_until_stopped(
                 &directories,
                 &settings,
                 first,
+                planned,
                 bootstrap.as_ref(),
                 &world,
             )
@@ -122,6 +126,7 @@ async fn run_until_stopped(
         services,
         parts,
         root,
+        planned,
         world,
     };
     serve(&server, membership, gateway, signals).await
@@ -133,6 +138,10 @@ async fn serve(
     gateway: GatewayRole,
     signals: Signals,
 ) -> Result<(), Fatal> {
+    lone_disk::use_up_confirmation(&server.directories.paths);
+    if let Some(service) = server.settings.service_record() {
+        service.remember(&server.directories.responding().paths);
+    }
     let (traces, world) = (server.settings.serve.traces.as_ref(), &server.world);
     let traces = Traces::new(traces, SERVICE, server.directories.node, world);
     let (machine, standalone);
@@ -165,19 +174,24 @@ async fn serve(
     process.run(duties).await
 }
 
-/// Opens the data directories. `member` is the identity of the server in a cluster.
+/// Opens the data directories. Also returns the scheme that the store gets because of added hardware.
 fn open_directories(
     settings: &mut ServerSettings,
-    member: Option<&node_dir::NodeDir>,
+    membership: Option<&Membership>,
     world: &World,
-) -> Result<Directories, Fatal> {
-    let Some(member) = member else {
-        return Directories::open(&settings.dirs, world.entropy.as_ref());
-    };
+) -> Result<(Directories, Option<Scheme>), Fatal> {
+    let member = membership.and_then(|one| one.node_dir.as_ref());
     // A directory may have begun to hang while the server waited for the other members.
-    let hung = hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any);
-    let (cluster, node) = (member.profile.cluster.0, member.profile.node);
-    Ok(Directories::of_machine(&settings.dirs, cluster, node)?.with_hung(hung))
+    let hung = member.map(|_| hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any));
+    let dirs = &settings.dirs;
+    lone_disk::check(dirs, &settings.fast_dirs, member)?;
+    let peers = membership.map_or(&[][..], |one| &one.founding_machines);
+    let planned = growth::plan(dirs, member, peers, settings.scheme_choice())?;
+    let directories = match member.map(|member| &member.profile) {
+        Some(profile) => Directories::of_machine(dirs, profile.cluster.0, profile.node)?,
+        None => Directories::open(dirs, world.entropy.as_ref())?,
+    };
+    Ok((directories.with_hung(hung.unwrap_or_default()), planned))
 }
 
 /// Reads the bootstrap file. A member ignores it, or each restart would undo what the file of another machine says.
@@ -201,6 +215,8 @@ struct OpenServer {
     /// A server that has lost its vote in a restore has none.
     parts: Option<Parts>,
     root: Option<RootKeys>,
+    /// The scheme that the store has yet to get.
+    planned: Option<Scheme>,
     world: World,
 }
 
@@ -217,6 +233,12 @@ impl Duties for OpenServer {
             return Ok(());
         };
         let (settings, url) = (&self.settings, clients.local_url());
+        let is_standalone = self.root.is_some() && settings.machine.advertised.is_none();
+        if is_standalone && let Some((planned, parts)) = self.planned.zip(self.parts.as_ref()) {
+            planned_scheme::set_before_serving(self, planned, parts.metadata.as_ref(), gateway)
+                .await?;
+            parts.tell_survival(settings.notify).await?;
+        }
         takeover::prepare(settings.serve.takeover.as_deref(), gateway).await?;
         let note = move |dir: &Path| endpoint::note(dir, &url);
         dir_probe::on_each_responding(&self.directories.paths, note);
@@ -255,6 +277,7 @@ async fn prepare(
     directories: &Directories,
     settings: &ServerSettings,
     first: FirstCoding,
+    planned: Option<Scheme>,
     bootstrap: Option<&Bootstrap>,
     world: &World,
 ) -> Result<RootKeys, Fatal> {
@@ -275,7 +298,7 @@ async fn prepare(
     )
     .await?;
     parts.standalone().settle_counters().await;
-    if settings.machine.advertised.is_none() {
+    if settings.machine.advertised.is_none() && planned.is_none() {
         let cluster = startup_calls::cluster(metadata).await?;
         outdated_options::warn(&cluster, settings.coding, settings.domain);
         parts.tell_survival(settings.notify).await?;
@@ -300,8 +323,15 @@ fn check_directories(settings: &ServerSettings) -> Result<(), Fatal> {
     let dirs = &settings.dirs;
     dirs.iter()
         .try_for_each(|dir| cairn_dirs::restore_mark::refuse_unfinished(dir))?;
-    if settings.forbids_new_store && dirs.iter().all(|dir| new_store::lacks_identity(dir)) {
-        return Err(new_store::forbidden(dirs));
+    if dirs.iter().all(|dir| new_store::lacks_identity(dir)) {
+        if settings.forbids_new_store {
+            return Err(new_store::forbidden(dirs));
+        }
+        dirs.iter()
+            .try_for_each(|dir| new_store::check_mounted(dir))?;
+        if let Some(service) = settings.service_record() {
+            service.check_new_store(dirs)?;
+        }
     }
     file_permissions::check(dirs)?;
     FastDirs::check(&settings.fast_dirs, dirs)

@@ -8,11 +8,14 @@ use std::time::Duration;
 
 use cairn_declarations::buckets::BucketDeclaration;
 use cairn_dirs::fast_dirs::FastDirSettings;
+use cairn_dirs::growth::SchemeChoice;
+use cairn_dirs::service_record::ServiceRecord;
 use cairn_gateway::tls::TlsVersion;
 use cairn_gateway::{Collector, ConsoleSettings, Settings as S3Settings, StoreReset};
 use cairn_host::Fatal;
 use cairn_membership::settings::{JoinSettings, PeerSettings, TokenRequest};
 use cairn_model::Coding;
+use cairn_model::capacity::Preset;
 use cairn_placement::DomainLevel;
 use cairn_rpc::quic::TcpPort;
 
@@ -138,7 +141,7 @@ pub struct ServerSettings {
     pub forbids_new_store: bool,
     /// The most memory in bytes. `None` follows the limit of the container or the machine.
     pub memory: Option<u64>,
-    /// The erasure code of a new store. `None` derives it from the number of disks.
+    /// The erasure code of a new store, or of one that gets disks or machines. `None` derives it from the number of disks.
     pub coding: Option<Coding>,
     /// The failure domain of a new store. `None` is the disk.
     pub domain: Option<DomainLevel>,
@@ -152,6 +155,25 @@ pub struct ServerSettings {
     pub build: BuildName,
     /// Receives what the operator is told.
     pub notify: Notify,
+}
+
+impl ServerSettings {
+    /// What the options say about the scheme.
+    pub(crate) fn scheme_choice(&self) -> SchemeChoice {
+        SchemeChoice {
+            coding: self.coding,
+            domain: self.domain,
+            planned: None,
+        }
+    }
+
+    /// Where the server remembers its store. The store of a development server is disposable.
+    pub(crate) fn service_record(&self) -> Option<ServiceRecord> {
+        match self.serve.gateway.preset {
+            Preset::Production => ServiceRecord::of_process(),
+            Preset::Development => None,
+        }
+    }
 }
 
 /// How a server takes part in a cluster. A member remembers its addresses and its zone.

@@ -18,15 +18,17 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cairn_dirs::budget::ProcessBudget;
 use cairn_dirs::fast_dirs::FastDirs;
+use cairn_dirs::growth::SchemeChoice;
 use cairn_dirs::hung_dirs::{self, Needed};
 use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, State};
 use cairn_dirs::identity::{self, Directories, new_store};
 use cairn_dirs::metadata_keeper::Voter;
+use cairn_dirs::service_record::ServiceRecord;
 use cairn_dirs::world::World;
 use cairn_dirs::{data_dirs, file_permissions, master_key};
 use cairn_gateway::Gateway;
 use cairn_host::Fatal;
-use cairn_membership::{IfUnreached, Newcomer, join, returning};
+use cairn_membership::{IfUnreached, NewMachine, Newcomer, join, returning};
 use cairn_metadata::raft::RaftSettings;
 use cairn_recovery::restore;
 use cairn_rpc::quic::{Role, Roles};
@@ -79,6 +81,7 @@ async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fata
     let port = NodePort {
         addresses: addresses(&settings),
         contacts: settings.join.contacts(),
+        choice: scheme_choice(&settings),
         peer_list: None,
         tcp_port: settings.tcp_port,
         build: settings.build.clone(),
@@ -155,6 +158,9 @@ async fn node_dir(settings: &StorageNodeSettings, world: &World) -> Result<NodeD
             return Err(new_store::forbidden(&[first.to_path_buf()]));
         }
         new_store::check_empty(&settings.dirs)?;
+        if let Some(service) = ServiceRecord::of_process() {
+            service.check_new_store(&settings.dirs)?;
+        }
     }
     // A node that asked another cluster and was refused may still found its own.
     let is_nobody = found.is_none_or(|node_dir| node_dir.state() == State::Asking);
@@ -178,8 +184,21 @@ async fn node_dir(settings: &StorageNodeSettings, world: &World) -> Result<NodeD
         master_key: master_key.as_ref(),
         settings: &settings.join,
         if_unreached: IfUnreached::Fail,
+        machine: new_store::lacks_identity(first).then(|| NewMachine {
+            disks: settings.dirs.len(),
+            peers: 0,
+            choice: scheme_choice(settings),
+        }),
     };
     join(first, &newcomer, world).await
+}
+
+fn scheme_choice(settings: &StorageNodeSettings) -> SchemeChoice {
+    SchemeChoice {
+        coding: settings.founding.coding,
+        domain: settings.founding.domain,
+        planned: None,
+    }
 }
 
 fn addresses(settings: &StorageNodeSettings) -> NodeAddresses {
@@ -213,6 +232,9 @@ async fn open(
         restore::put_copies_aside(&fast.with_metadata(&[]));
     }
     fast.remember(directories);
+    if let Some(service) = ServiceRecord::of_process() {
+        service.remember(&directories.responding().paths);
+    }
     Ok(services)
 }
 

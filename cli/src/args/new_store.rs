@@ -10,7 +10,8 @@ use super::setting::Setting;
 /// Options for the creation of a store.
 #[derive(Debug, Parser)]
 pub(crate) struct NewStoreArgs {
-    /// Refuse to start on empty directories, which guards against unmounted disks. Set this after the first start
+    /// Refuse to start on empty directories, which guards against unmounted disks that are not in /etc/fstab. A systemd
+    /// service needs this only against a reinstallation. Set this after the first start
     #[arg(long = "no-new-store", env = "CAIRN_NO_NEW_STORE", action = ArgAction::SetTrue, value_parser = Setting(typed::switch))]
     pub(super) is_forbidden: bool,
     /// Buckets to create for the root user if they do not exist. A server does this at every start, a storage node only

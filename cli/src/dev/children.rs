@@ -112,6 +112,7 @@ impl Children {
             .env(PARENT, std::process::id().to_string())
             .env("CAIRN_ROOT_ACCESS_KEY", &credentials.access_key)
             .env("CAIRN_ROOT_SECRET_KEY", &credentials.secret_key)
+            .env_remove(cairn_dirs::service_record::VARIABLE)
             .env_remove("CAIRN_ROOT_ACCESS_KEY_FILE")
             .env_remove("CAIRN_ROOT_SECRET_KEY_FILE")
             .stdin(Stdio::null())

@@ -269,6 +269,10 @@ const GROUPS: [Group; 6] = [
                 "Set by systemd. Cairn reports readiness on this socket.",
             ),
             (
+                "STATE_DIRECTORY",
+                "Set by systemd. A server or storage node remembers its data directories in the file `cairn-service.toml` there.",
+            ),
+            (
                 "INVOCATION_ID ADJTIMEX_ALLOWED",
                 "Under systemd (`INVOCATION_ID`) with a system call filter, Cairn asks the kernel about clock synchronization only if the unit sets `ADJTIMEX_ALLOWED`.",
             ),

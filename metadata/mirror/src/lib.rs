@@ -144,6 +144,17 @@ pub fn complete_copies(
     superblock::complete(&read_superblocks(disks, folders)?.0)
 }
 
+/// Whether these disks have a complete copy, but at most half of the copies that the newest superblock names. The other
+/// disks may then have been used without them. Nothing is written.
+#[must_use]
+pub fn lacks_majority(disks: &[Arc<dyn Disk>], folders: &Folders) -> bool {
+    let Ok((found, _)) = read_superblocks(disks, folders) else {
+        return false;
+    };
+    let present = superblock::complete(&found).map_or(0, |complete| complete.len());
+    present > 0 && 2 * present <= Superblock::newest(&found).complete.len()
+}
+
 /// Whether both disks have a complete copy, and have seen the same last change of the mirror. Nothing is written.
 #[must_use]
 pub fn are_in_step(disks: &[Arc<dyn Disk>; 2], folders: &Folders) -> bool {

@@ -147,6 +147,9 @@ impl FastDirs {
                 let why = "it is a data directory: --metadata-dir and --index-dir need another one, which may be on the same disk";
                 return Err(Fatal::new(dir.display(), why));
             }
+            if is_new {
+                new_store::check_mounted(dir)?;
+            }
             if is_new && dir.join(OWNER).exists() {
                 let why = "it belongs to a store, but the data directories are empty. Mount their disks. For a new store or node, name an empty directory";
                 return Err(Fatal::new(dir.display(), why));
@@ -160,6 +163,7 @@ impl FastDirs {
         let mut found = Self::find(settings, directories)?;
         for dir in &found.unmarked {
             let path = dir.join(OWNER);
+            new_store::check_mounted(dir)?;
             files::create_dir(dir)?;
             if owner_of(dir).is_none() {
                 files::keep_damaged(&path);
@@ -486,6 +490,11 @@ pub fn sole_metadata_dirs(dir: &Path) -> Vec<PathBuf> {
 
 fn note_in(dir: &Path) -> Option<ChoiceNote> {
     any_note_in(dir).filter(|note| note.written_in == identity::place(dir))
+}
+
+/// Whether any start with this data directory had `--metadata-dir` or `--index-dir`.
+pub(crate) fn were_ever_chosen(dir: &Path) -> bool {
+    dir.join(NOTE).exists()
 }
 
 /// The note of a data directory, also if that had another path.

@@ -41,8 +41,10 @@ pub const FILE: &str = "cairn-directory.toml";
 /// The name of this file while it is written.
 const FILE_NEW: &str = "cairn-directory.toml.new";
 /// What a directory of Cairn can contain before it has any data.
-pub(crate) const BEFORE_DATA: [&str; 7] = [
+pub(crate) const BEFORE_DATA: [&str; 9] = [
     crate::layout::DEVELOPMENT_MARKER,
+    crate::layout::PLANNED_CODING,
+    crate::layout::SERVICE_RECORD,
     FILE,
     FILE_NEW,
     NEW_DISK,

@@ -12,6 +12,10 @@ pub const INDEX: &str = "index";
 pub const OWNER: &str = "cairn-owner";
 /// The file that marks a directory which only development servers have used.
 pub const DEVELOPMENT_MARKER: &str = "development-store";
+/// The file with the scheme that the store has yet to get, such as `2+2 disk`.
+pub const PLANNED_CODING: &str = "cairn-planned-coding";
+/// The file in which a service remembers its data directories. Its state directory may be one of them.
+pub(crate) const SERVICE_RECORD: &str = "cairn-service.toml";
 /// The record of a takeover from MinIO.
 pub const TAKEOVER_RECORD: &str = "from-minio";
 /// That record, and its name while it is written.

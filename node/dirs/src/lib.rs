@@ -2,10 +2,12 @@
 //!
 //! ```text
 //!   metadata_keeper, start_check       keeps the metadata on disks that work; predicts a start for `cairn doctor`
+//!   growth, lone_disk, service_record  refuse a start whose added or missing disks would endanger data
 //!   data_dirs                          opens and closes the metadata and the segments
 //!   rollback, damaged_metadata         finds outdated and damaged metadata before anything is changed
 //!   fast_dirs, file_permissions        `--metadata-dir` and `--index-dir`; the access to all files
 //!   identity, master_key, credentials  the small files that say which store and node a directory belongs to
+//!   fstab                              finds directories whose disk is not mounted
 //!   layout, metadata_files, dir_probe  the names in a directory; calls that may hang
 //!   budget, world                      the memory, open files, clock and health board of the process
 //! ```
@@ -22,15 +24,19 @@ pub mod fast_dirs;
 pub mod file_permissions;
 pub mod file_system;
 pub mod first_placement;
+mod fstab;
+pub mod growth;
 pub mod hung_dirs;
 pub mod identity;
 mod index_pointer;
 pub mod key_location;
 pub mod layout;
+pub mod lone_disk;
 pub mod master_key;
 pub mod metadata_files;
 pub mod metadata_keeper;
 pub mod restore_mark;
 pub mod rollback;
+pub mod service_record;
 pub mod start_check;
 pub mod world;

@@ -14,7 +14,7 @@ use crate::data_dirs::{self, StoreIn};
 use crate::fast_dirs::{FastDirSettings, FastDirs};
 use crate::identity::node_dir::{self, NodeDir, State};
 use crate::identity::{self, Directories, Survey};
-use crate::{master_key, metadata_files, rollback};
+use crate::{lone_disk, master_key, metadata_files, rollback};
 
 /// What a start that succeeds would find.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -35,7 +35,11 @@ pub fn check(
     stored: &StoredFacts,
 ) -> Result<StartOutlook, Fatal> {
     let given = master_key::given_for(key_file, dirs)?;
-    let member = NodeDir::newest(dirs)?.map(|member| member.profile);
+    let member = NodeDir::newest(dirs)?;
+    if member.as_ref().is_none_or(NodeDir::is_server) {
+        lone_disk::check(dirs, &FastDirSettings::default(), member.as_ref())?;
+    }
+    let member = member.map(|member| member.profile);
     let survey = match &member {
         Some(member) if member.roles.has(Role::StorageNode) => {
             Some(Survey::of_member(dirs, member.identity())?)

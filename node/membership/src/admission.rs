@@ -5,12 +5,13 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_digest::Sha256;
+use cairn_dirs::growth::{Scheme, SchemeChoice, disks_by_node};
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
 use cairn_rpc::quic::join::{Admission, Applicant, PeerResponder};
 use cairn_rpc::quic::{ClusterCa, PublicKey, Role, Roles};
 use cairn_rpc::{MetadataError, MetadataService};
-use cairn_wire::control::{AskHistory, History, Join, Joined, NotAdmitted};
+use cairn_wire::control::{AskHistory, ClusterGrowth, History, Join, Joined, NotAdmitted};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{MembersAnswer, Node, Refusal, RegisterNode};
 
@@ -36,6 +37,8 @@ pub struct VoterAdmission {
     pub peers: Arc<OnceLock<Peers>>,
     /// Only a server with a cluster secret has one.
     pub inviter: Option<Inviter>,
+    /// What the operator has told this process about the scheme.
+    pub choice: SchemeChoice,
 }
 
 /// The digest under which the cluster stores a join token.
@@ -84,6 +87,25 @@ fn check_voter_level(reported: u32, cluster_level: u32) -> Result<(), NotAdmitte
 }
 
 impl VoterAdmission {
+    /// Describes the cluster to a node that would add a machine. A replacement for a machine has the same address.
+    async fn growth(&self, address: &str) -> Result<Option<ClusterGrowth>, NotAdmitted> {
+        let metadata = self.metadata.get().ok_or_else(|| later("it is starting"))?;
+        let cluster = startup_calls::cluster(metadata.as_ref()).await;
+        let cluster = cluster.map_err(later)?;
+        let is_replacement = cluster.nodes.iter().any(|node| node.address == address);
+        if address.is_empty() || is_replacement || cluster.partitions.is_empty() {
+            return Ok(None);
+        }
+        let standard = cluster.classes.first();
+        let current = standard.and_then(Scheme::of);
+        let disks = disks_by_node(&cluster.disks).into_values();
+        Ok(Some(ClusterGrowth {
+            standard: standard.cloned(),
+            machine_disks: disks.filter_map(|disks| disks.try_into().ok()).collect(),
+            is_scheme_chosen: current.is_some_and(|current| self.choice.covers_machines(current)),
+        }))
+    }
+
     async fn register(
         metadata: &dyn MetadataService,
         secret: &[u8],
@@ -158,7 +180,7 @@ impl Admission for VoterAdmission {
 
     async fn check(&self, join: &Join, key_proof: &[u8]) -> Result<Applicant, NotAdmitted> {
         let node = join.node.clone().unwrap_or_default();
-        let node_key = node.public_key.clone();
+        let (node_key, address) = (node.public_key.clone(), node.address.clone());
         let command = RegisterNode {
             token: digest(&join.secret),
             node: Some(node),
@@ -175,7 +197,7 @@ impl Admission for VoterAdmission {
         Ok(if outlook.is_member {
             Applicant::Member
         } else {
-            Applicant::New
+            Applicant::New(self.growth(&address).await?)
         })
     }
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_dirs::growth::SchemeChoice;
 use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, Profile, State};
 use cairn_dirs::world::World;
 use cairn_host::{Fatal, text};
@@ -39,6 +40,19 @@ pub struct Newcomer<'a> {
     pub settings: &'a JoinSettings,
     /// What happens if a member cannot reach the process.
     pub if_unreached: IfUnreached,
+    /// `None` if the process brings no new disks.
+    pub machine: Option<NewMachine>,
+}
+
+/// A machine that brings empty disks to a cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct NewMachine {
+    /// The number of its data directories.
+    pub disks: usize,
+    /// The number of machines in `--peers`, or 0.
+    pub peers: usize,
+    /// What its options say about the scheme.
+    pub choice: SchemeChoice,
 }
 
 /// What a process does if the members do not reach it at its address.
@@ -261,6 +275,7 @@ mod tests {
             addresses: None,
             master_key: None,
             if_unreached: IfUnreached::Fail,
+            machine: None,
             settings: &JoinSettings {
                 token: token.cloned(),
                 peers: Vec::new(),

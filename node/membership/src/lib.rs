@@ -61,7 +61,7 @@ pub use addresses::Locator;
 pub use admission::{VoterAdmission, digest};
 pub use clients::{DiskClients, LateDiskClients};
 pub use invitation::Inviter;
-pub use joining::{IfUnreached, Newcomer, join};
+pub use joining::{IfUnreached, NewMachine, Newcomer, join};
 pub use members::Members;
 pub use peers::{MemberStore, PeerNetwork, Peers, REFRESH_EVERY, members_of};
 pub use quic::{ConsensusHandler, GROUP, QuicNetwork, RaftClient};

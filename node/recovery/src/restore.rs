@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 use cairn_dirs::damaged_metadata::{FoundCopies, metadata_home};
 use cairn_dirs::identity::node_dir::{self, NodeDir, State};
-use cairn_dirs::identity::{self, Directories};
+use cairn_dirs::identity::{self, Directories, new_store};
 use cairn_dirs::layout::METADATA;
 use cairn_dirs::rollback::highest_fence;
 use cairn_dirs::{data_dirs, file_permissions, master_key};
@@ -115,6 +115,9 @@ pub fn from_backup(
     clock: Clock,
 ) -> Result<RestoredBackup, Fatal> {
     file_permissions::check(&[dir.to_path_buf()])?;
+    if new_store::lacks_identity(dir) {
+        new_store::check_mounted(dir)?;
+    }
     let snapshot = MetadataBackup::open(backup)?;
     let directories = backup_target::identify(dir, backup, &snapshot.origin)?;
     let is_new = !dir.exists();

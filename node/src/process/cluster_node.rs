@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cairn_dirs::data_dirs;
+use cairn_dirs::growth::SchemeChoice;
 use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, State};
 use cairn_dirs::world::World;
 use cairn_gateway::{GatewayBuilder, Settings as S3Settings};
@@ -42,6 +43,8 @@ pub(crate) struct NodePort {
     pub(crate) addresses: NodeAddresses,
     /// The addresses of other members that the operator has given.
     pub(crate) contacts: Vec<String>,
+    /// What a voter tells joining machines about the scheme.
+    pub(crate) choice: SchemeChoice,
     /// With it, a voter admits machines that have the cluster secret.
     pub(crate) peer_list: Option<PeerList>,
     pub(crate) tcp_port: TcpPort,
@@ -86,7 +89,8 @@ impl ClusterNode {
             let mut calls = shards(storage, &disks, world);
             if let Some(metadata) = &metadata {
                 metadata.host().seal_counters();
-                calls = voter(calls, metadata, &node_dir, port.peer_list, &group, &peers)?;
+                let (list, choice) = (port.peer_list, port.choice);
+                calls = voter(calls, metadata, &node_dir, list, choice, &group, &peers)?;
             }
             calls = heartbeats(calls, profile.node, metadata.as_ref(), &locator);
             dispatcher = Some(calls.tracing(port.recorder).with_tcp(port.tcp_port));
@@ -324,6 +328,7 @@ fn voter(
     metadata: &Arc<Metadata>,
     node_dir: &NodeDir,
     peer_list: Option<PeerList>,
+    choice: SchemeChoice,
     group: &Arc<OnceLock<Arc<dyn MetadataService>>>,
     peers: &Arc<OnceLock<Peers>>,
 ) -> Result<Dispatcher, Fatal> {
@@ -336,6 +341,7 @@ fn voter(
             metadata: Arc::clone(group),
             peers: Arc::clone(peers),
         }),
+        choice,
         authority: node_dir.authority()?,
         own: Arc::clone(metadata),
         metadata: Arc::clone(group),

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_declarations::{buckets, users};
 use cairn_dirs::credentials::{self, Credentials};
+use cairn_dirs::growth::SchemeChoice;
 use cairn_gateway::Gateway;
 use cairn_host::{Fatal, background_files};
 use cairn_membership::{REFRESH_EVERY, predecessor};
@@ -19,7 +20,7 @@ use cairn_rpc::MetadataService;
 use tokio::sync::{Notify, mpsc};
 
 use super::membership::Membership;
-use super::{OpenServer, ignored_keys, survival};
+use super::{OpenServer, ignored_keys, planned_scheme, survival};
 use crate::process::{ClientPort, ClusterNode, Duties, NodePort};
 use crate::traces::Traces;
 use crate::{arrival, outdated_options};
@@ -51,6 +52,10 @@ impl<'a> Machine<'a> {
         let port = NodePort {
             addresses: membership.addresses.clone(),
             contacts: settings.machine.contacts(),
+            choice: SchemeChoice {
+                planned: server.planned,
+                ..settings.scheme_choice()
+            },
             peer_list: membership.peers.clone(),
             tcp_port: settings.machine.tcp_port,
             build: settings.build.clone(),
@@ -110,7 +115,7 @@ impl Duties for Machine<'_> {
             failure = self.server.attend(gateway) => failure,
             never = self.take_place(gateway) => match never {},
             never = ignored_keys::report(self.server, metadata) => match never {},
-            never = follow(self.server, metadata, &self.has_answered) => match never {},
+            never = follow(self.server, metadata, gateway, &self.has_answered) => match never {},
         }
     }
 
@@ -123,6 +128,7 @@ impl Duties for Machine<'_> {
 async fn follow(
     server: &OpenServer,
     metadata: &dyn MetadataService,
+    gateway: Option<&Gateway>,
     has_answered: &Notify,
 ) -> Infallible {
     let settings = &server.settings;
@@ -133,12 +139,15 @@ async fn follow(
             "ignoring the keys of root in the environment: the cluster has others, which only `cairn root-keys DIR` replaces"
         );
     }
-    outdated_options::warn_when_known(metadata, settings.coding, settings.domain, clock).await;
     if let Err(error) = buckets::ensure(metadata, &settings.buckets).await {
         tracing::warn!(%error, "a bucket of --buckets could not be created");
     }
     has_answered.notify_one();
     let tell = async {
+        if let Some((planned, gateway)) = server.planned.zip(gateway) {
+            planned_scheme::set_while_serving(server, planned, metadata, gateway).await;
+        }
+        outdated_options::warn_when_known(metadata, settings.coding, settings.domain, clock).await;
         clock.sleep(REPORTS_WITHIN).await;
         if let Some(peers) = &settings.machine.peers {
             survival::await_forming(metadata, peers.addresses.len(), clock).await;

@@ -19,7 +19,7 @@ use cairn_host::Fatal;
 use cairn_keys::MasterKey;
 use cairn_membership::discovery::{Contents, Discovered, PeerList};
 use cairn_membership::tokens::TokenIssuer;
-use cairn_membership::{IfUnreached, Newcomer, join, returning, startup_calls};
+use cairn_membership::{IfUnreached, NewMachine, Newcomer, join, returning, startup_calls};
 use cairn_metadata::Metadata;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, Role, Roles};
@@ -43,6 +43,8 @@ pub(super) struct Membership {
     pub(super) peers: Option<PeerList>,
     /// The coding of the cluster, if this start creates it.
     pub(super) first_coding: FirstCoding,
+    /// The number of disks of each machine of `--peers`, if this start creates their cluster.
+    pub(super) founding_machines: Vec<usize>,
 }
 
 impl Membership {
@@ -72,6 +74,7 @@ impl Membership {
                 .map(|peers| PeerList::read(peers, &addresses))
                 .transpose()?,
             first_coding: FirstCoding::asked(settings),
+            founding_machines: Vec::new(),
             node_dir,
             addresses,
         }))
@@ -129,6 +132,7 @@ impl Membership {
             master_key,
             settings: &machine.join,
             if_unreached: IfUnreached::Wait,
+            machine: new_machine(settings),
         };
         let used = dirs.iter().find(|dir| !new_store::lacks_identity(dir));
         let asking = self.node_dir.take();
@@ -154,6 +158,7 @@ impl Membership {
                     self.first_coding.check_machines(disks.len())?;
                 }
                 self.first_coding = self.first_coding.for_machines(&disks);
+                self.founding_machines = disks;
                 // The server may have asked a cluster that has since been emptied.
                 NodeDir::open(dir)?
                     .filter(|left| left.state() == State::Asking)
@@ -183,6 +188,7 @@ impl Membership {
             master_key,
             settings: &machine.join,
             if_unreached: IfUnreached::Fail,
+            machine: new_machine(settings),
         };
         let joined = match (&self.node_dir, used) {
             (Some(member), _) if member.state() != State::Asking => {
@@ -267,6 +273,17 @@ impl MachineSettings {
     }
 }
 
+/// The server as a machine that is added to a cluster. A server that returns with its shards adds nothing.
+fn new_machine(settings: &ServerSettings) -> Option<NewMachine> {
+    let (dirs, peers) = (&settings.dirs, settings.machine.peers.as_ref());
+    let is_empty = dirs.iter().all(|dir| new_store::lacks_identity(dir));
+    is_empty.then(|| NewMachine {
+        disks: dirs.len(),
+        peers: peers.map_or(0, |peers| peers.addresses.len()),
+        choice: settings.scheme_choice(),
+    })
+}
+
 /// Compares the options of a member with its identity.
 fn check_options(member: &NodeDir, settings: &ServerSettings) -> Result<(), Fatal> {
     let MachineSettings {
@@ -289,7 +306,7 @@ fn check_options(member: &NodeDir, settings: &ServerSettings) -> Result<(), Fata
         settings.forbids_new_store || join.token.is_some() || peers.is_some() || !issue.is_empty();
     if !is_guarded && member.members().is_ok_and(|known| known.nodes.len() > 1) {
         tracing::warn!(
-            "on empty disks, this command would create a new store beside the cluster, and serve it to clients. Add --no-new-store (CAIRN_NO_NEW_STORE=true)"
+            "after a reinstallation, this command would create a new store beside the cluster, and serve it to clients. Add --no-new-store (CAIRN_NO_NEW_STORE=true)"
         );
     }
     Ok(())

@@ -425,7 +425,7 @@ fn of_layout(survival: &Survival) -> Vec<Problem> {
                 .with_command(format!("cairn admin coding set {scheme}"))
         };
         found.push(match survival.parts {
-            0 | 1 => problem("To protect the data, add directories on other disks, or more machines. The status then shows the next step."),
+            0 | 1 => problem("To protect the data, add directories on other disks, or more machines. That start then asks for a scheme."),
             2 => set("1+1"),
             3 => set("2+1"),
             _ => set("2+2"),

@@ -39,7 +39,9 @@ pub struct CodingChange {
 }
 
 impl CodingChange {
-    pub(super) fn new(class: &str, coding: Coding) -> Self {
+    /// A change of only the coding.
+    #[must_use]
+    pub fn new(class: &str, coding: Coding) -> Self {
         Self {
             class: class.to_owned(),
             coding,

@@ -1,7 +1,7 @@
 //! Where a start may create a store.
 //!
-//! The mount point of a missing disk looks like a new disk. Only the operator knows the difference, and says it with
-//! `--no-new-store`.
+//! The mount point of a missing disk looks like a new disk. `/etc/fstab` or the record of a service may tell the difference.
+//! Otherwise only the operator knows it, and says it with `--no-new-store`.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use cairn_host::{Fatal, files};
 use cairn_minio::SYSTEM_FOLDER;
 
 use crate::identity::{self, node_dir};
-use crate::layout;
+use crate::{fstab, layout};
 
 /// The folder that every data directory of MinIO has.
 pub const OF_MINIO: &str = SYSTEM_FOLDER;
@@ -102,7 +102,15 @@ pub fn obstacle(dir: &Path) -> Option<String> {
     if !lacks_identity(dir) || node_dir::is_node_dir(dir) {
         return None;
     }
-    occupied(dir).ok().flatten()
+    fstab::obstacle(dir).or_else(|| occupied(dir).ok().flatten())
+}
+
+/// Checks that a directory that is about to get its first data is on the intended disk.
+///
+/// # Errors
+/// The directory is below an entry of `/etc/fstab` that is not mounted.
+pub fn check_mounted(dir: &Path) -> Result<(), Fatal> {
+    fstab::obstacle(dir).map_or(Ok(()), |why| Err(Fatal::new(dir.display(), why)))
 }
 
 /// Refuses directories with foreign files. A process checks this before it uses up a token and writes its identity.

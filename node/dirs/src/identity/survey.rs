@@ -19,7 +19,8 @@ use super::{
     Directories, FILE, NEW_DISK, Owners, check_unused, names, note_seen, of_another_command, place,
     seen,
 };
-use crate::identity::node_dir;
+use crate::identity::new_store::check_mounted;
+use crate::identity::node_dir::{self, NodeDir};
 use crate::layout::SHARDS;
 
 /// What a start will do with its directories.
@@ -46,6 +47,7 @@ impl Survey {
         let Some(ours) = owners.as_ref().and_then(Owners::majority) else {
             for dir in dirs {
                 file::read(dir)?;
+                check_mounted(dir)?;
                 check_unused(dir)?;
             }
             return Ok(None);
@@ -66,6 +68,32 @@ impl Survey {
             seen.unwrap_or_default()
         };
         Self::new(dirs, seen_by, ours)
+    }
+
+    /// Looks at the directories of a server for an additional check. Returns `None` if there is no store, or if opening the
+    /// directories will report an error.
+    pub(crate) fn if_usable(dirs: &[PathBuf], member: Option<&NodeDir>) -> Option<Self> {
+        match member {
+            Some(member) => Self::of_member(dirs, member.profile.identity()).ok(),
+            None => Self::of_server(dirs).ok()?,
+        }
+    }
+
+    /// The usable directories that already belong to the process.
+    pub(crate) fn used_before(&self) -> Vec<PathBuf> {
+        let mut used = self.directories.paths.clone();
+        used.retain(|dir| !self.new.contains(dir));
+        used
+    }
+
+    /// Whether a directory is new, and is no replacement for a disk at the same path.
+    pub(crate) fn adds_disks(&self) -> bool {
+        self.new.iter().any(|dir| !self.was_seen(dir))
+    }
+
+    fn was_seen(&self, dir: &Path) -> bool {
+        let mut own_names = names(dir).into_iter().chain([place(dir)]);
+        own_names.any(|name| self.seen.contains(&name))
     }
 
     /// `seen_by` gets the directories that are not foreign, and says which directories held a disk before.
@@ -124,8 +152,7 @@ impl Survey {
         owners: &Owners,
     ) -> Result<Option<Fatal>, Fatal> {
         crate::restore_mark::refuse_unfinished(dir)?;
-        let mut own_names = names(dir).into_iter().chain([place(dir)]);
-        let was_seen = own_names.any(|name| self.seen.contains(&name));
+        let was_seen = self.was_seen(dir);
         match file::read(dir) {
             Err(error) if was_seen => return Ok(Some(error)),
             Err(error) => return Err(error),
@@ -139,6 +166,7 @@ impl Survey {
                 return Ok(Some(Fatal::new(dir.display(), why)));
             }
             Ok(None) => {
+                check_mounted(dir)?;
                 check_unused(dir)?;
                 self.new.push(dir.to_path_buf());
             }

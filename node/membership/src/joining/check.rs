@@ -1,4 +1,4 @@
-//! Checks the token, the master key, the address and the clock of a process before it joins.
+//! Checks the token, the master key, the address, the clock and the scheme of a process before it joins.
 //!
 //! The check changes nothing, in the cluster or on the disks, so the corrected command works with the same token. All
 //! members in the token are asked, and one approval is enough: a member with a wrong clock or a broken link must not keep
@@ -7,17 +7,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_dirs::growth::Scheme;
 use cairn_dirs::identity::node_dir::NodeAddresses;
 use cairn_dirs::world::World;
 use cairn_host::Fatal;
 use cairn_model::limits;
-use cairn_rpc::quic::NodeKey;
+use cairn_placement::DomainLevel;
 use cairn_rpc::quic::join::{self, CallbackPort, JoinError, JoinToken};
-use cairn_wire::control::{CheckJoin, Join, JoinChecked};
+use cairn_rpc::quic::{NodeKey, Role, Roles};
+use cairn_wire::control::{CheckJoin, ClusterGrowth, Join, JoinChecked};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
-use super::{IfUnreached, Newcomer, PAUSE, SAY_EVERY};
+use super::{IfUnreached, NewMachine, Newcomer, PAUSE, SAY_EVERY};
 
 /// How long the other members may finish their calls after an approval. They would log a failure otherwise.
 const OTHERS_WITHIN: Duration = Duration::from_secs(1);
@@ -103,6 +105,13 @@ async fn ask_all(
                 sent_ms,
                 received_ms: world.clock.wall(),
             };
+            let checked = answer.as_ref().ok().and_then(Option::as_ref);
+            let growth = checked.and_then(|checked| checked.growth.as_ref());
+            if let Some((machine, growth)) = newcomer.machine.zip(growth)
+                && let Err(refusal) = check_scheme(machine, newcomer.roles, growth)
+            {
+                return Opinion::Refuses(refusal);
+            }
             judge(
                 answer,
                 member,
@@ -124,6 +133,36 @@ async fn ask_all(
         opinions.push(opinion);
     }
     opinions
+}
+
+/// Refuses a machine that would make new objects less safe, unless the operator has chosen a scheme.
+fn check_scheme(machine: NewMachine, roles: Roles, growth: &ClusterGrowth) -> Result<(), Fatal> {
+    let Some(current) = growth.standard.as_ref().and_then(Scheme::of) else {
+        return Ok(());
+    };
+    let choice = machine.choice;
+    if current.survives(DomainLevel::Node)
+        || choice.keeps(current)
+        || (growth.is_scheme_chosen && choice.coding.is_none())
+    {
+        return Ok(());
+    }
+    if !roles.has(Role::Gateway) {
+        let why = format!(
+            "with the scheme {} and the failure domain {}, the loss of this node would lose objects, and a storage node cannot change the scheme. {UNCHANGED}. Join with {}, and then run `cairn admin coding set SCHEME --failure-domain node`",
+            current.coding,
+            current.domain,
+            current.keeping_options()
+        );
+        return Err(Fatal::new("join", why));
+    }
+    let known = growth.machine_disks.iter().map(|disks| *disks as usize);
+    let mut machines: Vec<usize> = known.take(limits::DISKS_MAX).collect();
+    // The peers that have yet to join are assumed to be like this machine.
+    machines.resize(machine.peers.max(machines.len() + 1), machine.disks);
+    choice
+        .decide(current, DomainLevel::Node, &machines)
+        .map(drop)
 }
 
 /// The opinion that counts among those of all members.
@@ -193,6 +232,7 @@ mod tests {
             wall_ms,
             is_unreached,
             seen_as: "10.0.0.3".to_owned(),
+            growth: None,
         };
         // The machine has stalled for a minute.
         let trip = RoundTrip {
@@ -226,6 +266,37 @@ mod tests {
         let refused = judged(130_000, true);
         assert!(refused.starts_with("--advertise m2:9100: "), "{refused}");
         assert!(refused.contains("as 10.0.0.3"), "{refused}");
+    }
+
+    #[test]
+    fn a_machine_joins_an_unprotected_store_only_with_a_chosen_scheme() {
+        let join = |roles: &[Role], coding: &str, peers, is_scheme_chosen| {
+            let growth = ClusterGrowth {
+                standard: Some(cairn_wire::metadata::StorageClass {
+                    coding: cairn_model::Coding::new(1, 0).ok().map(Into::into),
+                    ..Default::default()
+                }),
+                machine_disks: vec![1],
+                is_scheme_chosen,
+            };
+            let choice = cairn_dirs::growth::SchemeChoice {
+                coding: cairn_model::Coding::parse(coding).ok(),
+                ..Default::default()
+            };
+            let machine = NewMachine {
+                disks: 1,
+                peers,
+                choice,
+            };
+            check_scheme(machine, Roles::of(roles), &growth).is_ok()
+        };
+        assert!(!join(&Role::ALL, "", 0, false));
+        assert!(join(&Role::ALL, "", 3, true));
+        assert!(join(&Role::ALL, "1+1", 0, false));
+        assert!(!join(&Role::ALL, "1+2", 0, true));
+        assert!(join(&Role::ALL, "1+2", 3, false));
+        assert!(!join(&[Role::StorageNode], "1+1", 0, false));
+        assert!(join(&[Role::StorageNode], "1+0", 0, false));
     }
 
     #[test]

@@ -31,7 +31,8 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::format_version;
 use cairn_wire::control::{
-    AskHistory, CheckJoin, Control, History, Join, JoinChecked, Joined, NotAdmitted, control::Body,
+    AskHistory, CheckJoin, ClusterGrowth, Control, History, Join, JoinChecked, Joined, NotAdmitted,
+    control::Body,
 };
 use cairn_wire::frame::FrameType;
 use cairn_world::Clock;
@@ -56,10 +57,10 @@ const SILENT: &str = "the peer did not answer in time";
 const OTHER_ANSWER: &str = "the peer sent an unexpected response";
 
 /// Who has passed the check of a join.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Applicant {
-    /// The holder of a valid token. Its address is called.
-    New,
+    /// The holder of a valid token. Its address is called, and it is told about the cluster if it adds a machine.
+    New(Option<ClusterGrowth>),
     /// A member that repeats its request. Its token may be used up, so it causes no call.
     Member,
 }
@@ -355,7 +356,7 @@ async fn answer_check(
     let from = sockets::canonical(connection.remote_address());
     let address = join.node.map(|node| node.address).unwrap_or_default();
     let mut is_unreached = false;
-    if applicant == Applicant::New
+    if applicant != Applicant::Member
         && !address.is_empty()
         && let Err(why) = callback::call(port, &address, key, clock).await
     {
@@ -367,6 +368,10 @@ async fn answer_check(
         wall_ms: clock.wall(),
         is_unreached,
         seen_as: from.ip().to_string(),
+        growth: match applicant {
+            Applicant::New(growth) => growth,
+            Applicant::Member => None,
+        },
     }))
 }
 

@@ -58,6 +58,7 @@ impl Destination {
                 let why = "it belongs to a store, and this command never overwrites a store. Name an empty directory, or restore the backup over the disks of its own store with `cairn restore --backup TARGET DIR`";
                 return Err(Fatal::new(dir.display(), why));
             }
+            new_store::check_mounted(dir)?;
             check_empty(dir, is_unfinished)?;
         }
         checked.is_used = !marks.is_empty();

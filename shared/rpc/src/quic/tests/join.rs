@@ -48,7 +48,7 @@ impl Admission for FakeAdmission {
                 later: false,
             });
         }
-        Ok(Applicant::New)
+        Ok(Applicant::New(None))
     }
 }
 
