@@ -232,7 +232,7 @@ NEW_IMAGE = {"image": {"tag": "new"}}
         pytest.param("up up up down", {}, {"replicas": 3, "allowScaleDown": True}, None, id="removal"),
         pytest.param("down down down", {}, NEW_IMAGE, None, id="all down"),
         pytest.param("down", {}, NEW_IMAGE, None, id="single server"),
-        pytest.param("up", {}, {"replicas": 3}, None, id="single server grows"),
+        pytest.param("up", {}, {"replicas": 3, "extraArgs": ["--coding=1+2"]}, None, id="single server grows"),
         pytest.param("missing missing missing", None, {}, None, id="installation"),
         pytest.param("down up up", None, NEW_IMAGE, 0, id="adoption"),
     ],

@@ -238,6 +238,7 @@ fn a_store_without_redundancy_is_advised_a_scheme_that_fits_its_disks() {
     server.stop();
 
     site.directories.push(second);
+    site.add_arguments(&["--coding", "1+0"]);
     let server = site.start();
     let operator = Operator::of(&server);
     operator.waits_for("a command is advised", |problems| {
@@ -435,6 +436,7 @@ fn chunks_that_lack_a_shard_during_a_move_get_it_by_themselves() {
 fn a_machine_is_joining_until_it_reports_its_disks() {
     let mut site = Site::new(1);
     site.advertise();
+    site.add_arguments(&["--coding", "1+0"]);
     let server = site.start();
     must_run(&mut server.admin(&["job", "pause", "data-movement"]));
     let path = |name: &str| site.home().join(name).display().to_string();

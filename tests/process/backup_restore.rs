@@ -258,6 +258,7 @@ fn a_cluster_is_restored_as_one_server_which_grows_again() {
     let server = site.start();
     let mut second = saved.new_site(1);
     second.join(&site);
+    second.add_arguments(&["--coding", "2+2", "--failure-domain", "disk"]);
     let second = second.start();
     server.wait_for_members(2, 5);
     objects.write(&second.client, &[200_000]);

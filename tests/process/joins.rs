@@ -34,6 +34,7 @@ fn a_refused_join_changes_nothing_and_keeps_its_token() {
     std::fs::write(&wrong, "02".repeat(32)).expect("the key is written");
     let (taken, own) = (free_address(), free_address());
     first.add_arguments(&["--advertise", &taken, "--master-key-file", &text(&right)]);
+    first.add_arguments(&["--coding", "1+0"]);
     let one = first.start();
     first.write_token(&token);
     let mut configure = |advertised: &str, key: &Path| {

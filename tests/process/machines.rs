@@ -65,7 +65,7 @@ fn a_server_becomes_the_first_node_and_keeps_its_vote_without_its_first_disk() {
     let server = first.start();
     assert_eq!(server.wait_for_members(1, 4)["disks"][0]["zone"], "east");
     wait_for_three_copies(&first, "cluster/authority.key");
-    let second = joining(&first, 1, &[]);
+    let second = joining(&first, 1, &["--coding", "2+2", "--failure-domain", "disk"]);
     let other = second.start();
     other.wait_for_members(2, 5);
     assert!(must_run(&mut other.admin(&["user", "list"])).contains("alice"));
@@ -155,25 +155,18 @@ fn every_machine_shows_the_tasks_of_the_leader_before_the_first_write() {
 fn a_member_neither_replaces_the_keys_of_root_nor_applies_a_bootstrap_file() {
     let mut first = Site::new(1);
     first.advertise();
+    first.add_arguments(&["--coding", "1+0"]);
     let one = first.start();
     let file = first.home().join("bootstrap.toml");
     std::fs::write(&file, "[[bucket]]\nname = \"unwanted\"\n").unwrap();
-    let mut second = joining(
-        &first,
-        1,
-        &["--bootstrap", file.to_str().unwrap(), "--coding", "4+2"],
-    );
+    let mut second = joining(&first, 1, &["--bootstrap", file.to_str().unwrap()]);
     second.set_variables(&[
         "CAIRN_ROOT_ACCESS_KEY=another",
         "CAIRN_ROOT_SECRET_KEY=another-secret",
     ]);
     let two = second.start();
     two.wait_for_members(2, 2);
-    for line in [
-        "ignoring the keys of root",
-        "ignoring --bootstrap",
-        "cairn admin coding set 4+2",
-    ] {
+    for line in ["ignoring the keys of root", "ignoring --bootstrap"] {
         second.wait_for_output(line);
     }
     assert_eq!(
@@ -224,7 +217,10 @@ fn a_member_neither_replaces_the_keys_of_root_nor_applies_a_bootstrap_file() {
     });
     must_run(&mut offline(&second, &["root-keys"]));
     one.stop();
+    first.arguments.pop();
+    first.add_arguments(&["4+2"]);
     let one = first.start();
+    first.wait_for_output("cairn admin coding set 4+2");
     first.wait_for_output("ignoring the keys of root");
     must_fail(&mut one.admin(&["user", "list"]));
     must_run(offline(&first, &["admin", "--dir"]).args(["user", "list"]));
@@ -269,7 +265,7 @@ fn a_backup_from_before_the_cluster_is_restored_and_later_machines_join_again() 
     one.stop();
     first.advertise();
     let one = first.start();
-    let second = joining(&first, 2, &[]);
+    let second = joining(&first, 2, &["--coding", "1+1", "--failure-domain", "disk"]);
     let two = second.start();
     two.wait_for_members(2, 4);
     drop([one, two]);

@@ -2,6 +2,7 @@
 
 mod access_logs;
 mod accounts;
+mod added_hardware;
 mod admin;
 mod advice;
 mod apply;

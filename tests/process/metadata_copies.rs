@@ -73,6 +73,40 @@ fn a_copy_that_is_deleted_under_a_running_server_is_made_again() {
 }
 
 #[test]
+fn one_of_two_disks_starts_only_with_a_confirmation_or_a_replacement() {
+    let site = Site::new(2);
+    let (first, second) = (&site.directories[0], &site.directories[1]);
+    let away = site.home().join("away");
+    site.start().stop();
+    rename(second, &away);
+    site.refuses("cairn-start-alone`");
+    site.confirm_start_on(0);
+    site.start().kill_nine();
+    assert!(!first.join("cairn-start-alone").exists());
+    site.start().stop();
+
+    // The second disk cannot know that the first disk has run alone.
+    rename(&away, second);
+    rename(first, &away);
+    site.refuses("cairn-start-alone`");
+    std::fs::create_dir_all(first).unwrap();
+    std::fs::write(first.join("cairn-new-disk"), "").unwrap();
+    site.launch().wait_for_status("it serves", |_| true);
+}
+
+#[test]
+fn a_disk_that_has_survived_the_other_in_a_running_server_needs_no_confirmation() {
+    let site = Site::new(2);
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    rename(&site.directories[0], &site.home().join("away"));
+    site.wait_for_output("this voter continues with the metadata");
+    objects.write(&server.client, &LENGTHS);
+    server.kill_nine();
+    objects.must_be_there(&site.start().client, HANG_LIMIT, "on the second disk");
+}
+
+#[test]
 fn a_start_goes_on_with_another_copy_if_the_first_has_no_room_for_the_tables() {
     let home = tempfile::tempdir().unwrap();
     let disk = match SmallDisk::mount(&home.path().join("disk"), 512) {

@@ -46,6 +46,7 @@ fn a_new_directory_gets_its_share_of_the_data() {
     objects.write(&server.client, &LENGTHS);
     server.stop();
     site.directories.push(second);
+    site.add_arguments(&["--coding", "1+0"]);
     let server = site.start();
     objects.must_be_there(&server.client, HANG_LIMIT, "directly after the start");
     // The moves would wait a minute for the session of these reads.

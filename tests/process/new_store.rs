@@ -27,6 +27,53 @@ fn a_new_store_is_announced_and_can_be_forbidden() {
 }
 
 #[test]
+fn a_service_replaces_a_deleted_store_but_not_an_unmounted_one() {
+    let mut site = Site::new(1);
+    let dir = site.directories[0].clone();
+    site.set_variables(&[&format!("STATE_DIRECTORY={}", site.home().display())]);
+    site.start().stop();
+    std::fs::remove_dir_all(&dir).unwrap();
+    site.start().stop();
+
+    std::fs::rename(&dir, site.home().join("unmounted")).unwrap();
+    std::fs::create_dir(&dir).unwrap();
+    let record = site.home().join("cairn-service.toml");
+    site.refuses(&format!("`rm {}`", record.display()));
+    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0);
+    std::fs::remove_file(record).unwrap();
+    site.start().stop();
+}
+
+#[test]
+fn no_directory_below_an_unmounted_entry_of_fstab_gets_its_first_data() {
+    let mut site = Site::new(2);
+    let (fstab, point) = (site.home().join("fstab"), site.directories[1].clone());
+    std::fs::write(&fstab, format!("/dev/sdz {} ext4 nofail", point.display())).unwrap();
+    let script = format!(
+        r#"mount --bind '{}' /etc/fstab && exec "$@""#,
+        fstab.display()
+    );
+    let wrapper = ["--mount", "sh", "-c", &script, "sh"];
+    let trial = Command::new("unshare").args(wrapper).arg("true").output();
+    if !trial.is_ok_and(|trial| trial.status.success()) {
+        return cairn_tests::skip::machine("/etc/fstab cannot be replaced in a mount namespace");
+    }
+    site.wrapper = ["unshare"]
+        .into_iter()
+        .chain(wrapper)
+        .map(str::to_owned)
+        .collect();
+    site.directories[1] = point.join("cairn");
+    site.refuses("which is not mounted");
+    assert_eq!(std::fs::read_dir(&point).unwrap().count(), 0);
+
+    let added = site.directories.split_off(1);
+    site.start().stop();
+    site.directories.extend(added);
+    site.refuses("which is not mounted");
+}
+
+#[test]
 fn a_directory_of_minio_stays_as_it_is() {
     let site = Site::new(1);
     let dir = &site.directories[0];

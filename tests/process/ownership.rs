@@ -71,6 +71,8 @@ fn the_mount_point_of_an_unmounted_disk_may_be_inaccessible() {
     site.start().stop();
     let disk = site.directories.last().expect("the directory exists");
     std::fs::rename(disk, site.home().join("unmounted")).expect("the directory can be renamed");
+    site.confirm_start_on(0);
+    give(&site.directories[0].join("cairn-start-alone"), USER);
     for mode in [0o755, 0o000] {
         std::fs::create_dir(disk).expect("the mount point can be created");
         let closed = std::fs::Permissions::from_mode(mode);

@@ -150,13 +150,16 @@ fn a_longer_list_adds_a_machine_to_a_cluster_that_was_founded_with_tokens() {
         &peers[1],
         "--issue",
         &format!("server={token}"),
+        "--coding",
+        "1+0",
     ]);
     second.add_arguments(&["--advertise", &peers[2], "--token-file", &token]);
     let (one, two) = (first.start(), second.start());
     one.wait_for_members(2, 2);
     let objects = filled(&one);
     // The new machine sorts first, so it must not take members without the secret for empty machines.
-    let third = machine(&peers[0], &peers);
+    let mut third = machine(&peers[0], &peers);
+    third.add_arguments(&["--coding", "1+0"]);
     let mut three = third.launch();
     third.wait_for_output("without --peers");
     assert!(is_empty(&third));
@@ -178,7 +181,15 @@ fn a_standalone_store_becomes_the_cluster_and_another_one_is_refused() {
     store.add_arguments(&["--advertise", &peers[2]]);
     add_peers(&mut store, &peers[..3]);
     let [first, second] = [0, 1].map(|number| machine(&peers[number], &peers[..3]));
-    let (_two, _three, one) = (second.launch(), store.launch(), first.start());
+    let (_two, mut one) = (second.launch(), first.launch());
+    store.refuses("--coding 1+2`");
+    assert!(is_empty(&first) && !store.directories[0].join("cluster").exists());
+    store.add_arguments(&["--coding", "1+2"]);
+    let _three = store.launch();
+    one.wait_ready();
+    one.wait_for_status("the data is spread", |status| {
+        status.contains("1+2: survives")
+    });
     objects.must_be_there(&one.client, HANG_LIMIT, "on an empty machine");
 
     other.start().stop();
@@ -197,6 +208,7 @@ fn a_member_admits_nobody_while_its_list_names_only_itself() {
     one.stop();
     first.arguments = vec!["--advertise".to_owned(), peers[0].clone()];
     add_peers(&mut first, &peers);
+    first.add_arguments(&["--coding", "1+0"]);
     let _one = first.start();
     two.wait_ready();
 }

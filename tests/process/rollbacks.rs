@@ -106,6 +106,7 @@ fn a_directory_that_went_back_is_named_and_repaired() {
     server.stop();
     fs::remove_dir_all(first).unwrap();
     fs::create_dir(first).unwrap();
+    site.confirm_start_on(1);
     must_be_there(&site.start(), 2);
 }
 

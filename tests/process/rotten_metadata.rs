@@ -86,6 +86,7 @@ fn break_log(site: &Site) {
 fn a_voter_that_cannot_repair_its_store_is_rebuilt_without_a_restart() {
     let mut first = Site::new(1);
     first.advertise();
+    first.add_arguments(&["--coding", "1+0"]);
     let _one = first.launch();
     let [second, third] = [(); 2].map(|()| {
         let mut site = Site::new(1);

@@ -32,6 +32,7 @@ fn the_second_of_two_servers_serves_with_a_wrong_clock_and_is_named() {
     let library = must_run(faketime.args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]));
     let mut first = Site::new(1);
     first.advertise();
+    first.add_arguments(&["--coding", "1+0"]);
     let one = first.start();
     let mut second = Site::new(1);
     second.join(&first);

@@ -144,8 +144,10 @@ impl Life {
 
         first.program = None;
         first.directories = directories;
+        first.add_arguments(&["--coding", "1+0"]);
         life.recode(&clients, first, first.start(), "2+2")
             .kill_nine();
+        first.arguments.clear();
         first.lose_disk(0);
         first.directories.remove(0);
         let server = first.start();
@@ -203,6 +205,7 @@ fn a_store_lives_from_one_disk_to_a_cluster() {
     let mut life = Life::begin(&mut first);
 
     first.advertise();
+    first.add_arguments(&["--coding", "2+2", "--failure-domain", "disk"]);
     let one = first.start();
     second.join(&first);
     third.join(&first);

@@ -75,6 +75,15 @@ impl Site {
         id.expect("it has an ID").trim_matches('"').to_owned()
     }
 
+    /// Confirms that the next start may continue on this directory alone.
+    ///
+    /// # Panics
+    /// There is no such directory.
+    pub fn confirm_start_on(&self, number: usize) {
+        let directory = self.directories.get(number).expect("the directory exists");
+        std::fs::write(directory.join("cairn-start-alone"), "").expect("the directory is writable");
+    }
+
     /// Empties a directory of the stopped server, like a disk that has died.
     ///
     /// # Panics

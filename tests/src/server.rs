@@ -454,6 +454,8 @@ pub fn without_settings(command: &mut Command) {
             command.env_remove(&name);
         }
     }
+    // The tests may run in a systemd service, whose state directory is not that of their servers.
+    command.env_remove("STATE_DIRECTORY");
     command.env("CAIRN_KEEP_FREE", "0");
     // A server with a synchronised clock accepts a pause of up to a week by itself. Stored data would then expire in a
     // test or not, depending on the date and the machine.

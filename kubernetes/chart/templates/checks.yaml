@@ -35,6 +35,11 @@
     {{- fail (printf "a cluster cannot become a single server: set replicas=%d" $running) }}
   {{- else if and (gt $running $replicas) (not $.Values.allowScaleDown) }}
     {{- fail (printf "this upgrade would remove servers: set replicas=%d, or drain the servers and set allowScaleDown=true" $running) }}
+  {{- else if and (eq $running 1) (gt $replicas 1) (not (contains "--coding" (join " " $.Values.extraArgs))) }}
+    {{- /* The first server would refuse to start without a scheme. */ -}}
+    {{- $ofThree := index (list "1+2" "3+3" "5+4") (sub (min 3 (int $.Values.persistence.volumesPerServer)) 1) }}
+    {{- $coding := ternary $ofThree (ternary "2+2" "4+2" (lt $replicas 6)) (eq $replicas 3) }}
+    {{- fail (printf "a single server needs a scheme that survives the loss of a machine in order to grow: add --coding=%s to extraArgs" $coding) }}
   {{- end }}
 {{- end }}
 

@@ -121,8 +121,10 @@ def test_a_single_server_of_the_release_is_upgraded_and_grows() -> None:
         deploy(values | DECLARED, *WAIT)
     assert_declared_access(endpoint)
     with load.during("the growth", allow_outage=True):
-        notes = deploy(values | {"replicas": 3})
-        for command in notes.strip().splitlines()[-3:]:
+        with pytest.raises(CommandError, match="--coding=1"):
+            deploy(values | {"replicas": 3})
+        notes = deploy(values | {"replicas": 3, "extraArgs": ["--coding=1+2"]})
+        for command in notes.strip().splitlines()[-2:]:
             run(*command.split())
         await_redundancy()
     assert_declared_access(endpoint)

@@ -248,6 +248,11 @@ fn contents_in(template: &Template, segment: &StoredFile, range: &Range<usize>) 
 /// Every choice of as many directories as the status says may be lost.
 fn lost_directories(template: &Template) -> Vec<Case> {
     let directories = &template.site.directories;
+    let harm = if directories.len() == template.survived_losses as usize + 1 {
+        Harm::AllButOneDirectory
+    } else {
+        Harm::Directories
+    };
     let choices = 0..1_u32 << directories.len();
     let mut cases = Vec::new();
     for choice in choices.filter(|choice| choice.count_ones() == template.survived_losses) {
@@ -260,7 +265,7 @@ fn lost_directories(template: &Template) -> Vec<Case> {
             ("directory-missing", missing().collect()),
             ("directory-empty", empty.collect()),
         ] {
-            cases.push(Case::new(&target, fault, Harm::Directories, steps));
+            cases.push(Case::new(&target, fault, harm.clone(), steps));
         }
     }
     cases

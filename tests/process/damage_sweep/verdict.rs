@@ -21,6 +21,8 @@ pub(super) enum Harm {
     Redundant,
     /// As many directories as the store survives.
     Directories,
+    /// The same, but only one directory is left, so that the start needs a confirmation.
+    AllButOneDirectory,
     EveryMasterKey,
     /// The only copy of these contents.
     Segment(Vec<Piece>),
@@ -49,7 +51,7 @@ pub(super) enum Harm {
 impl Harm {
     fn may_need_command(&self) -> bool {
         match self {
-            Self::Metadata | Self::OtherFile => true,
+            Self::Metadata | Self::OtherFile | Self::AllButOneDirectory => true,
             Self::MixedShards { .. } | Self::Mixture { .. } => true,
             Self::OlderShards { .. } | Self::OlderCopy { .. } => false,
             Self::None | Self::Redundant | Self::Directories => false,
@@ -68,14 +70,14 @@ impl Harm {
                 matches!(item.latest(), State::Content(piece) if contents.contains(&piece))
             }
             Self::None | Self::Redundant | Self::Directories => false,
-            Self::EveryMasterKey | Self::OtherFile => false,
+            Self::EveryMasterKey | Self::OtherFile | Self::AllButOneDirectory => false,
         }
     }
 
     /// The length of an object that the store must accept afterwards. Shards need k + 1 disks, so a store that has lost m
     /// directories accepts only objects that fit into the metadata.
     pub(super) fn length_of_new_object(&self) -> usize {
-        if *self == Self::Directories {
+        if matches!(self, Self::Directories | Self::AllButOneDirectory) {
             1_000
         } else {
             70_000
@@ -190,12 +192,13 @@ pub(super) fn complaints(output: &str) -> usize {
     lines.filter(|line| line.starts_with("FAILED")).count()
 }
 
-/// The first `cairn restore` command in the message with which a server has ended.
+/// The first `cairn restore` or `touch` command in the message with which a server has ended.
 pub(super) fn named_command(output: &str) -> Option<String> {
     let output = format!("\n{output}");
     let (_, refusal) = output.rsplit_once("\ncairn: ")?;
     let mut quoted = refusal.split('`').skip(1).step_by(2);
-    let command = quoted.find(|text| text.starts_with("cairn restore "));
+    let command =
+        quoted.find(|text| text.starts_with("cairn restore ") || text.starts_with("touch "));
     command.map(str::to_owned)
 }
 

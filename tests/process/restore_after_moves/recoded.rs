@@ -25,6 +25,7 @@ fn backed_up(site: &mut Site) -> Objects {
     admin(&server.client, &["backup", &backup_of(site)]);
     server.stop();
     site.directories.extend(later);
+    site.add_arguments(&["--coding", "1+0"]);
     objects
 }
 
@@ -86,6 +87,7 @@ fn compressed_chunks_are_recoded_adopted_after_a_restore_and_repaired() {
     log_files::compress(&server.client);
     server.stop();
     site.directories.extend(later);
+    site.add_arguments(&["--coding", "1+0"]);
     recode(&site, site.launch(), "2+2");
     let server = site.launch();
     log_files::must_be_compressed(&server.client);

@@ -47,7 +47,8 @@ impl Run<'_> {
             machine.options = match host {
                 _ if has_peers => words("--coding 5+4"),
                 0 if has_coding => words("--coding 5+4 --failure-domain node"),
-                0 => Vec::new(),
+                // The other machines may then join before the coding is set.
+                0 => words("--coding 2+2 --failure-domain disk"),
                 _ => self.token()?,
             };
             machine.start()?;
