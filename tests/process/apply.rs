@@ -95,6 +95,12 @@ fn a_revoked_key_stays_revoked() {
     assert!(must_run_and_say(&mut rollback).contains("stays revoked"));
     await_access(&server, SECRET, [403, 403]);
     await_access(&server, "second-secret", [200, 403]);
+    must_run(&mut server.admin(&["user", "remove", "app", "--account=root"]));
+    assert!(must_run_and_say(&mut rollback).contains("stays revoked"));
+    await_access(&server, SECRET, [403, 403]);
+    let declared = declaration("photos", "own");
+    must_run(&mut apply(&site, &server, &declared, "third-secret"));
+    await_access(&server, "third-secret", [200, 403]);
 }
 
 #[test]

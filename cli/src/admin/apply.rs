@@ -128,6 +128,13 @@ fn apply_user(account: &Account<'_>, user: &User, secret_key: &str) -> Result<Ou
     let (response, creation) = match account.call("GetUser", &named) {
         Ok(response) => (response, Outcome::Unchanged),
         Err(why) if why.has_code("NoSuchEntity") => {
+            if applied_secret::belonged_to_removed_user(account, &user.name, secret_key)? {
+                console::notice(format_args!(
+                    "The user {} was removed, so the declared secret key stays revoked. To create the user again, declare a new secret key.",
+                    printable(&user.name)
+                ));
+                return Ok(Outcome::Unchanged);
+            }
             (account.call("CreateUser", &named)?, Outcome::Created)
         }
         Err(why) => return Err(why),
@@ -199,6 +206,8 @@ fn set_key(account: &Account<'_>, record: &Value, secret_key: &str) -> Result<Ou
     let fingerprint = Fingerprint::of(record, secret_key)?;
     let works = known.is_some() && has_secret(account, user, secret_key)?;
     if fingerprint.is_recorded(account)? {
+        // The declaration may be older than the role, or a rollback may have changed it.
+        fingerprint.record_in_role(account)?;
         if !works {
             console::notice(format_args!(
                 "The access key {user} was removed or replaced, so the declared secret key stays revoked. Declare a new secret key."
