@@ -13,9 +13,12 @@ use cairn_host::Fatal;
 use cairn_membership::startup_calls;
 use cairn_model::typed;
 use cairn_objects::BucketName;
+use cairn_objects::settings::{BucketPolicy, Kind as SettingKind, Setting, Settings};
 use cairn_rpc::MetadataService;
+use cairn_service::settings::to_row;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::answer::Answer as Kind;
+use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{GetBucket, Refusal};
 
@@ -113,13 +116,58 @@ async fn exists(
             found.owner
         );
     }
-    if differs(declared, &found, cluster) {
+    if let Some(command) = narrowing(declared, &found)? {
+        startup_calls::command(metadata, command).await?;
+        tracing::warn!(
+            bucket,
+            "the anonymous access to the bucket is lowered to the declared level"
+        );
+    } else if differs(declared, &found, cluster) {
         tracing::warn!(
             bucket,
             "the bucket exists and keeps its settings, which differ from the declared ones: change them with `cairn admin apply`"
         );
     }
     Ok(!found.buckets.is_empty())
+}
+
+/// Returns the command that lowers an existing bucket's level of anonymous access to the declared level. Other settings stay
+/// as they are, but an operator who declares a bucket private must be able to rely on that.
+fn narrowing(
+    declared: &BucketDeclaration,
+    found: &wire::BucketsAnswer,
+) -> Result<Option<Command>, Fatal> {
+    let (name, kind) = (declared.name.as_str(), SettingKind::BucketPolicy.number());
+    let mut settings = Settings::default();
+    let stored = found.settings.iter().find(|row| row.kind == kind);
+    // The gateway denies everything in a bucket with an unreadable policy.
+    let is_readable = stored.is_some_and(|row| settings.add(kind, &row.document).is_ok());
+    let (Some(level), Some(bucket), Some(policy), true) = (
+        declared.anonymous,
+        found.buckets.first(),
+        settings.policy,
+        is_readable,
+    ) else {
+        return Ok(None);
+    };
+    let Some(narrowed) = anonymous::narrowed(&policy.text, name, level) else {
+        return Ok(None);
+    };
+    let Some(text) = narrowed.text else {
+        return Ok(Some(Command::DeleteBucketSetting(
+            wire::DeleteBucketSetting {
+                bucket: bucket.id,
+                kind,
+                origin: None,
+            },
+        )));
+    };
+    let row = to_row(&Setting::BucketPolicy(BucketPolicy { text }));
+    Ok(Some(Command::PutBucketSetting(wire::PutBucketSetting {
+        bucket: bucket.id,
+        setting: Some(row.map_err(|why| Fatal::new(format!("bucket {name}"), why))?),
+        ..Default::default()
+    })))
 }
 
 /// Whether an existing bucket lacks a declared setting, or is still public because of an earlier declaration.
@@ -169,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_declaration_differs_from_its_bucket() {
+    fn a_changed_declaration_differs_from_its_bucket_and_only_lowers_the_access() {
         let cluster = wire::ClusterAnswer {
             feature_level: u32::MAX,
             ..Default::default()
@@ -192,7 +240,19 @@ mod tests {
                 settings: created.settings,
                 ..Default::default()
             };
+            assert_eq!(narrowing(&declared("media"), &found).unwrap(), None);
             for later in all {
+                match (first, later, narrowing(&declared(later), &found).unwrap()) {
+                    ("media:read" | "media:public", "media:none", command) => {
+                        assert!(matches!(command, Some(Command::DeleteBucketSetting(_))));
+                    }
+                    ("media:public", "media:read", Some(Command::PutBucketSetting(put))) => {
+                        let wanted = to_row(&declared(later).settings[0]).unwrap();
+                        assert_eq!(put.setting, Some(wanted));
+                    }
+                    ("media:public", "media:read", other) => panic!("{other:?}"),
+                    (_, _, command) => assert_eq!(command, None, "{first}, then {later}"),
+                }
                 assert_eq!(
                     differs(&declared(later), &found, &cluster),
                     first != later,

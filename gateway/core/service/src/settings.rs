@@ -408,7 +408,10 @@ impl Service {
 }
 
 /// Converts a setting to its stored form.
-pub(crate) fn to_row(setting: &Setting) -> Result<wire::BucketSetting, S3Error> {
+///
+/// # Errors
+/// `InternalError`.
+pub fn to_row(setting: &Setting) -> Result<wire::BucketSetting, S3Error> {
     let json = setting.to_json().map_err(|error| {
         tracing::error!(%error, "a setting cannot be stored");
         S3Error::new(Code::InternalError)

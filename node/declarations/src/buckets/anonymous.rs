@@ -91,6 +91,24 @@ pub fn with_level(
     Ok(LevelledPolicy { text, removed })
 }
 
+/// Lowers the generated statements of a policy to `level`. Returns `None` unless they allow more than that level.
+pub(super) fn narrowed(
+    policy: &str,
+    bucket: &str,
+    level: AnonymousLevel,
+) -> Option<LevelledPolicy> {
+    let parsed = Policy::parse(policy, Place::Bucket(bucket)).ok()?;
+    let access = AnonymousAccess::of(bucket, Some(&parsed), None, PublicAccessBlock::default());
+    let is_wider = access.grants.iter().any(|grant| {
+        matches!(&grant.source, GrantSource::Statement(_, Some(sid)) if sid.starts_with(SID_PREFIX))
+            && grant.exceeds(level)
+    });
+    if !is_wider {
+        return None;
+    }
+    with_level(Some(policy), bucket, level, WiderStatements::Keep).ok()
+}
+
 /// mc removes only one resource from a statement, so the bucket and its objects each get their own statement.
 fn statements_of(level: AnonymousLevel, bucket: &str) -> impl Iterator<Item = Value> {
     let [of_bucket, of_objects] = resources(bucket);

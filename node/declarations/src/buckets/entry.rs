@@ -92,6 +92,7 @@ impl BucketEntry {
         let fail = |field: &str, why: &str| format!("bucket {name}: {field}: {why}");
         bucket.owner.clone_from(&self.owner);
         bucket.versioning = self.versioning;
+        bucket.anonymous = self.anonymous;
         bucket.object_lock = self.lock().map_err(|why| fail("Object Lock", &why))?;
         for (kind, rules) in self.rules() {
             let setting = read_rules(kind, rules).map_err(|why| fail(kind.parameter(), &why))?;

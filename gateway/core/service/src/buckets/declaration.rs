@@ -5,6 +5,7 @@ use cairn_model::format_version::LEVEL_OF_DECLARED_BUCKETS;
 use cairn_objects::lock::DefaultRetention;
 use cairn_objects::settings::{PublicAccessBlock, Setting};
 use cairn_objects::{BucketName, Code, S3Error};
+use cairn_policy::AnonymousLevel;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
@@ -26,6 +27,8 @@ pub struct BucketDeclaration {
     pub settings: Vec<Setting>,
     /// Whether that policy gives access to the public.
     pub is_public: bool,
+    /// The declared level of anonymous access, which that policy contains.
+    pub anonymous: Option<AnonymousLevel>,
 }
 
 /// The Object Lock of a declared bucket.
@@ -44,6 +47,7 @@ impl From<BucketName> for BucketDeclaration {
             object_lock: None,
             settings: Vec::new(),
             is_public: false,
+            anonymous: None,
         }
     }
 }
