@@ -27,15 +27,28 @@ pub(crate) fn device_of(path: &Path) -> Option<u64> {
     Some(found.dev())
 }
 
+/// Why a directory would not outlast the server's process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Transience {
+    #[error(
+        "is not on a volume, so it disappears with the server's container. Mount a volume there, or use a bucket"
+    )]
+    Container,
+    #[error(
+        "is in the private temporary directory of the service, which systemd deletes at each stop. Choose a directory below /mnt or /srv"
+    )]
+    PrivateTmp,
+}
+
 /// Says why a directory would disappear with this process's container or service, if it would. This function may block.
-pub(crate) fn transience(path: &Path) -> Option<&'static str> {
+pub(crate) fn transience(path: &Path) -> Option<Transience> {
     let real = path.ancestors().find_map(|part| part.canonicalize().ok())?;
     let mounts = std::fs::read_to_string("/proc/self/mountinfo").ok()?;
     transience_by(&mounts, &real)
 }
 
 /// `mounts` has the format of `/proc/self/mountinfo`.
-fn transience_by(mounts: &str, path: &Path) -> Option<&'static str> {
+fn transience_by(mounts: &str, path: &Path) -> Option<Transience> {
     let containing = mounts.lines().filter_map(|line| {
         let (mount, file_system) = line.split_once(" - ")?;
         let mut fields = mount.split(' ').skip(3);
@@ -50,13 +63,9 @@ fn transience_by(mounts: &str, path: &Path) -> Option<&'static str> {
             .iter()
             .any(|kind| file_system.starts_with(kind))
     {
-        Some(
-            "is not on a volume, so it disappears with the server's container. Mount a volume there, or use a bucket",
-        )
+        Some(Transience::Container)
     } else if root.contains("/systemd-private-") {
-        Some(
-            "is in the private temporary directory of the service, which systemd deletes at each stop. Choose a directory below /mnt or /srv",
-        )
+        Some(Transience::PrivateTmp)
     } else {
         None
     }

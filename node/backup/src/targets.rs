@@ -22,6 +22,7 @@ use cairn_world::lock;
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use crate::own_storage::Transience;
 use crate::{BackupReader, copy, own_storage};
 
 /// What to check if the server cannot use a directory.
@@ -151,12 +152,16 @@ impl StoreArchiver {
                 let (path, marks) = (path.clone(), self.store_marks);
                 let look = move || {
                     let store = own_storage::enclosing_store(&path, marks);
-                    (store, own_storage::transience(&path))
+                    let device = own_storage::device_of(&path);
+                    (store, own_storage::transience(&path), device)
                 };
                 let found = tokio::task::spawn_blocking(look).await;
-                let (store, transience) =
+                let (store, transience, device) =
                     found.map_err(|error| BackupError::Passing(error.to_string()))?;
-                if let (None, Some(why)) = (&store, transience) {
+                // A store without a volume, as in a test, disappears together with the target.
+                let is_store_transient = transience == Some(Transience::Container)
+                    && device.is_some_and(|device| self.store_devices.contains(&device));
+                if let (None, Some(why), false) = (&store, transience, is_store_transient) {
                     return Err(BackupError::Refused(format!("{target} {why}")));
                 }
                 store.map(|store| format!("is inside {}, a directory of a store", store.display()))
@@ -307,15 +312,13 @@ impl OpenTarget for OpenArchive {
             )
         };
         let (transience, device) = tokio::task::spawn_blocking(look).await.ok()?;
-        if let Some(why) = transience {
-            return Some(format!("the backup target {target} {why}"));
-        }
-        self.store_devices.contains(&device?).then(|| {
-            format!(
+        if self.store_devices.contains(&device?) {
+            return Some(format!(
                 "the backup target {target} is on the same device as a data directory. They would fail together, so \
                  check that the right disk is mounted there"
-            )
-        })
+            ));
+        }
+        transience.map(|why| format!("the backup target {target} {why}"))
     }
 
     async fn check_lockable(&self) -> Result<(), BackupError> {
