@@ -58,6 +58,8 @@ fn a_directory_and_an_inherited_endpoint_must_be_one_store() {
     let address = site.directories[0].join("cairn-endpoint");
     std::fs::write(address, &real.endpoint).expect("the file is writable");
     assert!(must_fail(&mut remove(" --dir DIR")).contains("start its server"));
+    let without_variable = must_fail(&mut cairn(&site, "rm s3://docs/a --dir DIR"));
+    assert!(without_variable.contains("start its server"));
     assert!(exists(&real, "docs/a"));
     must_run(&mut remove(&format!(" --dir DIR {explicit}")));
     assert!(!exists(&real, "docs/a"));

@@ -25,20 +25,13 @@ const PROCESS_DIGITS: usize = 16;
 /// Refuses the endpoint of `settings`, which the user has not typed, unless it leads to the store in `dir`.
 pub(super) fn check_directory(settings: &StoreSettings, dir: &Path) -> Result<(), Fatal> {
     let (url, own) = (&settings.endpoint.url, Endpoint::find(None, Some(dir))?);
-    // A stopped store and the copy of a directory keep an address at which another server may answer.
-    let is_served = || !dir.join(layout::SHARDS).exists() || data_dirs::is_in_use(dir);
-    let is_same = if is_same_address(url, &own.url) {
-        // If nothing answers, the command reports that or waits for the server.
-        process_id(url).is_none() || is_served()
-    } else {
-        endpoint::is_noted(dir)
-            && is_served()
-            && (is_same_server(&own.url, url) || is_same_cluster(settings, dir, &own) == Some(true))
-    };
-    if is_same {
-        return Ok(());
+    if is_same_address(url, &own.url) {
+        return check_noted_address(url, dir);
     }
-    let own = if endpoint::is_noted(dir) && is_served() {
+    let own = if endpoint::is_noted(dir) && is_served(dir) {
+        if is_same_server(&own.url, url) || is_same_cluster(settings, dir, &own) == Some(true) {
+            return Ok(());
+        }
         format!("add --endpoint {} or unset CAIRN_ENDPOINT", own.url)
     } else {
         "start its server".to_owned()
@@ -51,6 +44,28 @@ pub(super) fn check_directory(settings: &StoreSettings, dir: &Path) -> Result<()
             files::pasteable(dir)
         ),
     ))
+}
+
+/// Refuses the address in a directory that no server uses. A stopped store and the copy of a directory keep an address at
+/// which another server may answer.
+pub(super) fn check_noted_address(url: &str, dir: &Path) -> Result<(), Fatal> {
+    // If nothing answers, the command reports that or waits for the server. The server may also have started during the probe.
+    if is_served(dir) || process_id(url).is_none() || is_served(dir) {
+        return Ok(());
+    }
+    Err(Fatal::new(
+        "the store is ambiguous",
+        format_args!(
+            "the server at {url} does not use {}, so nothing was done. To use the store in that directory, start its server, \
+             or name another of its directories if this disk has failed. To use that address, add --endpoint {url}",
+            files::pasteable(dir)
+        ),
+    ))
+}
+
+/// The directory of a gateway has no shards, and so no lock that could tell.
+fn is_served(dir: &Path) -> bool {
+    !dir.join(layout::SHARDS).exists() || data_dirs::is_in_use(dir)
 }
 
 /// Whether two URLs are the same address, or two names of one running process.

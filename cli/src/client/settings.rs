@@ -46,6 +46,10 @@ impl StoreSettings {
             {
                 same_store::check_directory(&settings, dir)?;
             }
+            // A supervisor restarts a server whose health check fails, and the directory may only be a failed disk.
+            (Some(dir), EndpointFrom::Directory) if aws_use != AwsUse::OnRequest => {
+                same_store::check_noted_address(&settings.endpoint.url, dir)?;
+            }
             (None, EndpointFrom::Default) => check_aws_endpoint(&settings)?,
             _ => {}
         }

@@ -29,6 +29,8 @@ use std::sync::Arc;
 
 /// Only the owner can access files.
 const FILE_MODE: u32 = 0o600;
+/// How long a lock that is held by another process may take to become free.
+const LOCK_RETRY_AFTER: std::time::Duration = std::time::Duration::from_millis(20);
 /// Only the owner can access directories.
 const DIR_MODE: u32 = 0o700;
 
@@ -207,7 +209,12 @@ impl Disk for RealDisk {
             .mode(FILE_MODE)
             .open(self.file_path(name)?)
             .map_err(full)?;
-        rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive)?;
+        let lock = || rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive);
+        // A command that tests whether the directory is in use holds a shared lock for a moment.
+        lock().or_else(|_| {
+            std::thread::sleep(LOCK_RETRY_AFTER);
+            lock()
+        })?;
         Ok(Box::new(RealLock { _file: file }))
     }
 
