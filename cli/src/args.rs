@@ -527,8 +527,8 @@ pub(crate) struct ServerArgs {
     /// cluster member
     #[arg(long)]
     pub(crate) bootstrap: Option<PathBuf>,
-    /// Erasure-coding scheme as data+parity shards, for example 4+2. Applies to a new store, and is required when added
-    /// disks or machines would make a store less safe. Otherwise use `cairn admin coding set` to change the scheme
+    /// Erasure-coding scheme as data+parity shards, for example 4+2. Applies to a new store, and to a store that gets
+    /// machines. A store without parity needs it for added disks or machines. Otherwise use `cairn admin coding set`
     #[arg(long, value_parser = parse::coding)]
     pub(crate) coding: Option<Coding>,
     /// Failure domain of that scheme: disk, node or zone. Defaults to node with several machines, and otherwise to disk.
@@ -660,7 +660,7 @@ pub(crate) struct StorageNodeArgs {
     #[arg(long)]
     pub(crate) init: bool,
     /// Erasure-coding scheme for the new cluster as data+parity shards. Defaults to 4+2. Used with --init. When joining
-    /// a cluster that would not survive the loss of this node, its current scheme accepts that risk
+    /// a cluster without parity, its current scheme accepts the added risk
     #[arg(long, value_parser = parse::coding)]
     pub(crate) coding: Option<Coding>,
     /// Failure domain for the new cluster: disk, node (the default) or zone. Each shard of a chunk is placed in a

@@ -54,8 +54,8 @@ fn a_store_without_parity_keeps_its_scheme_until_it_grows_again() {
 }
 
 #[test]
-fn a_machine_joins_a_store_of_one_machine_only_with_a_scheme_that_survives_it() {
-    let (mut first, mut second) = (Site::new(2), Site::new(1));
+fn a_machine_joins_a_store_without_parity_only_with_a_scheme() {
+    let (mut first, mut second) = (Site::new(1), Site::new(1));
     first.advertise();
     let one = first.start();
     second.join(&first);

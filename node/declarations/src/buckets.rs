@@ -179,7 +179,7 @@ fn differs(
     let Some(bucket) = found.buckets.first() else {
         return false;
     };
-    let Ok(wire::entry::Command::CreateBucket(wanted)) = declared.creation(cluster, false) else {
+    let Ok(Command::CreateBucket(wanted)) = declared.creation(cluster, false) else {
         return true;
     };
     let was_public = found
@@ -230,8 +230,7 @@ mod tests {
         };
         let all = ["media:none", "media:read", "media:public"];
         for first in all {
-            let Ok(wire::entry::Command::CreateBucket(created)) =
-                declared(first).creation(&cluster, false)
+            let Ok(Command::CreateBucket(created)) = declared(first).creation(&cluster, false)
             else {
                 panic!("{first} creates no bucket")
             };
