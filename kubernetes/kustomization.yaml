@@ -9,9 +9,9 @@ resources:
   # Or, in its place, six storage nodes and two gateways:
   # - nodes.yaml
   # - gateways.yaml
-# Memory limits, and a different node for every pod that stores data:
-# components:
-#   - production
+# Memory limits, and a different node for every pod that stores data. Remove this only for a trial.
+components:
+  - production
 # Change the number of pods here. The next `kubectl apply` would undo `kubectl scale`, and delete the added pods at once.
 # replicas:
 #   - {name: cairn, count: 4}

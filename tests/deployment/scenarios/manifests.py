@@ -24,7 +24,7 @@ def test_an_upgrade_keeps_an_added_server_and_loses_no_request(folder: Path, tmp
     await_rollout()
     s3 = client(f"http://{service_address()}", keep_alive=False)
     with Load(lambda: s3).during("the upgrade"):
-        apply(folder, "new", replicas=replicas)
+        apply(folder, "new", replicas=replicas, components=[])
         await_rollout()
     assert [pod["spec"]["containers"][0]["image"] for pod in get("pods")["items"]] == ["cairn:new"] * 4
     eventually("all servers are members", lambda: "of 4 nodes" in admin("cluster"))
@@ -36,7 +36,7 @@ def test_a_second_installation_with_the_overlay_and_https(folder: Path) -> None:
     log = port + '\n            - {name: CAIRN_LOG, value: "info,cairn_node::budget=debug"}'
     servers.write_text(servers.read_text().replace("--leave 15", "--tls-self-signed").replace(port, log))
     create_secret("cairn-join", {"founded": "yes"})
-    apply(folder, "new", components=["production"])
+    apply(folder, "new")
     with pytest.raises(CommandError, match="left over") as refusal:
         run(folder / "join.sh")
     for advice in str(refusal.value).splitlines()[-2:]:
