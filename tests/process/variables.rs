@@ -116,7 +116,10 @@ fn the_store_keeps_encrypting_until_that_is_switched_off() {
 
 fn wait_for_status(server: &Server<'_>, text: &str) {
     eventually(text, HANG_LIMIT, || {
-        let status = server.status_command(&[]).output().unwrap();
+        let status = server
+            .status_command(&[])
+            .output()
+            .expect("the directory is readable");
         let status = String::from_utf8_lossy(&status.stdout).into_owned();
         status.contains(text).then_some(()).ok_or(status)
     });

@@ -25,7 +25,7 @@ fn version_ids(client: &Client) -> Vec<String> {
         &Call::new("GET", "imported").query("versions", ""),
         200,
     );
-    let listing = xml::parse(&listing.text()).unwrap();
+    let listing = xml::parse(&listing.text()).expect("the listing is valid");
     listing.texts("Version/VersionId")
 }
 

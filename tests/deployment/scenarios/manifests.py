@@ -49,7 +49,7 @@ def test_a_second_installation_with_the_overlay_and_https(folder: Path) -> None:
 
 
 def test_separate_storage_nodes_and_gateways(folder: Path) -> None:
-    apply(folder, "new", resources=["nodes.yaml", "gateways.yaml"])
+    apply(folder, "new", resources=["nodes.yaml", "gateways.yaml"], components=[])
     run(folder / "join.sh")
     for name in ["cairn-metadata", "cairn-storage", "cairn-gateway"]:
         await_rollout(name)
