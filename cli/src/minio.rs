@@ -220,7 +220,7 @@ pub(crate) fn warn_of_unread() {
             || name == BROWSER_URL
             || name == AUTO_ENCRYPTION
             || KEYS.contains(&rest.trim_end_matches("_FILE"))
-            || crate::variables::is_service_link(&name)
+            || crate::service_links::is_service_link(&name)
         {
             continue;
         }

@@ -16,6 +16,7 @@ use clap::CommandFactory as _;
 
 use crate::args::Args;
 use crate::minio;
+use crate::service_links::is_service_link;
 
 /// The variables that no option has: those of the log and the clock, and secrets, which other users would see on a command line.
 const WITHOUT_OPTION: [&str; 23] = [
@@ -217,16 +218,6 @@ fn mistake<'n>(name: &str, known: &'n BTreeSet<String>) -> Option<Option<&'n str
         .map(|known| (strsim::damerau_levenshtein(name, known), known.as_str()));
     let nearest = distances.min();
     Some(nearest.and_then(|(distance, known)| (distance <= 3).then_some(known)))
-}
-
-/// Returns whether Kubernetes or Docker sets this variable for a service whose name begins with `cairn`, for example
-/// `CAIRN_SERVICE_HOST`, `CAIRN_SERVICE_PORT_S3` or `CAIRN_PORT_9000_TCP_ADDR`.
-pub(crate) fn is_service_link(name: &str) -> bool {
-    let of_port = name.split_once("_PORT").is_some_and(|(_, rest)| {
-        let digits = rest.trim_start_matches('_');
-        rest.is_empty() || digits.starts_with(|c: char| c.is_ascii_digit())
-    });
-    of_port || name.ends_with("_SERVICE_HOST") || name.contains("_SERVICE_PORT")
 }
 
 #[cfg(test)]
