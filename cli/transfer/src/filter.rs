@@ -51,11 +51,13 @@ impl Token {
 #[derive(Clone, Debug)]
 pub struct NameRule {
     tokens: Vec<Token>,
+    /// Whether the pattern has no wildcard. It can then be the name of a folder.
+    is_literal: bool,
     includes: bool,
 }
 
 impl NameRule {
-    /// Reads a pattern. One that ends with a slash stands for everything in that folder.
+    /// Reads a pattern. One that ends with a slash, or names a folder without wildcards, stands for everything in that folder.
     ///
     /// # Errors
     /// A pattern that no relative name can match.
@@ -88,10 +90,18 @@ impl NameRule {
             });
         }
         tokens.extend(pattern.ends_with('/').then_some(Token::Star));
-        Ok(Self { tokens, includes })
+        Ok(Self {
+            is_literal: !pattern.ends_with('/') && !pattern.contains(['*', '?', '[']),
+            tokens,
+            includes,
+        })
     }
 
     fn matches(&self, name: &[char]) -> bool {
+        let is_below = self.is_literal && name.get(self.tokens.len()) == Some(&'/');
+        if is_below {
+            return self.can_begin_with(name);
+        }
         let mut token = 0;
         let mut at = 0;
         // After a mismatch, the last star takes one more character.
@@ -162,7 +172,8 @@ impl NameFilter {
             if rule.includes {
                 rule.can_begin_with(&prefix)
             } else {
-                rule.tokens.last() == Some(&Token::Star) && rule.matches(&prefix)
+                (rule.is_literal || rule.tokens.last() == Some(&Token::Star))
+                    && rule.matches(&prefix)
             }
         };
         self.0
@@ -192,6 +203,8 @@ mod tests {
             ("-[!]a-]", "-", "b"),
             ("-a[b", "ab", "a[b"),
             ("-./logs/", "a/logs/b", "logs/a/b"),
+            ("-.git", ".github/a", ".git/config"),
+            ("-* +a/b", "a/b/c", "a/bc"),
         ] {
             assert!(filter(rules).includes(included), "{rules}");
             assert!(!filter(rules).includes(excluded), "{rules}");
@@ -200,10 +213,10 @@ mod tests {
 
     #[test]
     fn a_folder_is_left_out_only_if_nothing_in_it_can_be_included() {
-        for rules in ["-a/*", "-*", "-* +b/*", "+*.jpg -a/"] {
+        for rules in ["-a", "-a/*", "-*", "-* +b/*", "+*.jpg -a/"] {
             assert!(!filter(rules).enters("a"), "{rules}");
         }
-        for rules in ["-a", "-a?", "-a/*.tmp", "-* +*.jpg", "-a/* +a/b/c"] {
+        for rules in ["-b", "-a?", "-a/*.tmp", "-* +*.jpg", "-a/* +a/b/c"] {
             assert!(filter(rules).enters("a"), "{rules}");
         }
     }
