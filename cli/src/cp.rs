@@ -74,10 +74,6 @@ pub(crate) fn run(args: &CpArgs) -> Result<(), Fatal> {
 
 /// Makes one side equal to the other, and prints each change.
 pub(crate) fn sync(args: &SyncArgs) -> Result<(), Fatal> {
-    let named = std::env::var_os("XDG_CACHE_HOME")
-        .map(PathBuf::from)
-        .filter(|path| path.is_absolute());
-    let caches = named.or_else(|| Some(std::env::home_dir()?.join(".cache")));
     let order = Order {
         command: "sync",
         from: vec![&args.from],
@@ -90,7 +86,7 @@ pub(crate) fn sync(args: &SyncArgs) -> Result<(), Fatal> {
             cache: if args.checksum {
                 None
             } else {
-                caches.map(|caches| caches.join("cairn/sync"))
+                cache_folder("sync")
             },
             ..folder_options(&args.transfer)
         }),
@@ -99,8 +95,17 @@ pub(crate) fn sync(args: &SyncArgs) -> Result<(), Fatal> {
     order.carry_out()
 }
 
+fn cache_folder(name: &str) -> Option<PathBuf> {
+    let named = std::env::var_os("XDG_CACHE_HOME")
+        .map(PathBuf::from)
+        .filter(|path| path.is_absolute());
+    let caches = named.or_else(|| Some(std::env::home_dir()?.join(".cache")))?;
+    Some(caches.join("cairn").join(name))
+}
+
 fn folder_options(args: &TransferArgs) -> FolderOptions {
     FolderOptions {
+        mount_cache: cache_folder("mounts"),
         filter: args.filter.0.clone(),
         skips_links: args.no_follow_symlinks,
         ..FolderOptions::default()

@@ -1,6 +1,6 @@
 //! Remembers which files had the content of which ETags, so that the next run need not read them.
 //!
-//! The record is a sequence of hashes. A lost, shortened or damaged one only makes the next run compare again. The record also
+//! The record is a sequence of hashes. A lost, shortened or damaged one only makes the next run compare again. A second record
 //! has the mount points within the folder, by which the next run recognises a missing disk.
 
 use std::collections::BTreeSet;

@@ -37,6 +37,8 @@ pub struct FolderOptions {
     pub skips_links: bool,
     /// Where runs remember equal files. Without it, each run reads all files.
     pub cache: Option<PathBuf>,
+    /// Where uploads remember the mount points in their source. Without it, a missing disk looks like an emptied folder.
+    pub mount_cache: Option<PathBuf>,
 }
 
 struct FolderCopy<'a> {

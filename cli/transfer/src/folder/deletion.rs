@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::os::unix::fs::MetadataExt as _;
 
 use super::{FolderCopy, marks_folder};
+use crate::equal_files::EqualFiles;
 use crate::files::{self, about};
 use crate::removal::DeletionTarget;
 use crate::walk::{FileIdentity, LinkRule, LocalTree, folders_of};
@@ -80,8 +81,9 @@ impl FolderCopy<'_> {
         if !has_user_files(tree.sizes.keys()) {
             self.check_empty_source(self.root.display(), surplus.len())?;
         }
+        let mounts = EqualFiles::load(self.options.mount_cache.as_deref(), self.root, &self.prefix);
         for folder in &tree.mount_points {
-            self.equal.insert_mount_point(folder);
+            mounts.insert_mount_point(folder);
         }
         let folders: BTreeSet<&str> = self
             .objects
@@ -89,7 +91,7 @@ impl FolderCopy<'_> {
             .flat_map(|name| folders_of(name))
             .collect();
         let unmounted = folders.into_iter().chain([""]).filter(|folder| {
-            !tree.mount_points.contains(*folder) && self.equal.had_mount_point(folder)
+            !tree.mount_points.contains(*folder) && mounts.had_mount_point(folder)
         });
         for folder in unmounted {
             let prefix = self.prefix.joined(folder).as_folder();
@@ -97,12 +99,22 @@ impl FolderCopy<'_> {
                 .iter()
                 .any(|target| target.object.key.starts_with(&prefix.key))
             {
-                let why = "an earlier sync found a file system mounted here, which is missing now";
+                let why = "an earlier run found a file system mounted here, which is missing now";
                 self.require_max_delete(self.root.join(folder).display(), why, surplus.len())?;
             } else {
                 // A run without --delete must not make the next run forget the disk.
-                self.equal.insert_mount_point(folder);
+                mounts.insert_mount_point(folder);
             }
+        }
+        // This comes before the transfers, because a killed run has uploaded files of the disks too.
+        if !self.run.is_dry
+            && let Err(error) = mounts.save()
+            && self.options.deletes
+        {
+            let text = format!(
+                "the next run cannot notice a missing disk, because the cache cannot be written: {error}"
+            );
+            self.run.store.output.note(&text);
         }
         Ok(())
     }

@@ -101,7 +101,7 @@ fn an_emptied_subfolder_is_deleted_unless_it_was_a_mount_point() {
     }
     let mount_point = scene.folder.path().join("disk");
     symlink(disk.path(), &mount_point).unwrap();
-    scene.options.cache = Some(cache.path().to_owned());
+    scene.options.mount_cache = Some(cache.path().to_owned());
     assert!(!upload(&scene).has_failed);
     std::fs::remove_file(&mount_point).unwrap();
     std::fs::create_dir(&mount_point).unwrap();
