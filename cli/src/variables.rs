@@ -102,7 +102,7 @@ const PROTECTIVE: [&str; 21] = [
 
 /// Makes the status report each protective variable that this process ignores.
 pub(crate) fn report_ignored() {
-    let known = LazyCell::new(known);
+    let known: LazyCell<_> = LazyCell::new(known);
     let mut faults = Vec::new();
     for (name, value) in std::env::vars_os() {
         let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
@@ -111,7 +111,8 @@ pub(crate) fn report_ignored() {
         } else if name.starts_with("CAIRN_") {
             remedy_if_ignored(&name, &known)
         } else {
-            minio::remedy_if_ignored(&name, &value).map(str::to_owned)
+            let of_minio = minio::remedy_if_ignored(&name, &value).map(str::to_owned);
+            of_minio.or_else(|| remedy_for_prefix(&name, &known))
         };
         faults.extend(remedy.map(|remedy| {
             Fault {
@@ -149,9 +150,23 @@ pub(crate) fn refuse_ignored_at_first_start(dirs: &[PathBuf]) -> Result<(), Fata
     Err(Fatal::new(fault.part, why))
 }
 
+fn is_protective(name: &str) -> bool {
+    PROTECTIVE.iter().any(|part| name.contains(part))
+}
+
+/// Returns what the operator can do, if `name` is a protective setting in lower case, or with a typo in its prefix.
+fn remedy_for_prefix(name: &str, known: &LazyCell<BTreeSet<String>>) -> Option<String> {
+    let upper = name.to_ascii_uppercase();
+    let (prefix, rest) = upper.split_once('_')?;
+    let meant = format!("CAIRN_{rest}");
+    let is_meant = strsim::damerau_levenshtein(prefix, "CAIRN") <= 1
+        && is_protective(&meant)
+        && known.contains(&meant);
+    is_meant.then(|| format!("Rename the variable to {meant}"))
+}
+
 /// Returns what the operator can do, if `name` is a mistake for a protective setting.
 fn remedy_if_ignored(name: &str, known: &BTreeSet<String>) -> Option<String> {
-    let is_protective = |name: &str| PROTECTIVE.iter().any(|part| name.contains(part));
     let meant = mistake(name, known)?;
     // Three edits are enough for a hint, but also turn unrelated words into each other, such as FILTER and LISTEN.
     let is_typo =
@@ -159,7 +174,8 @@ fn remedy_if_ignored(name: &str, known: &BTreeSet<String>) -> Option<String> {
     if !is_protective(name) && !meant.is_some_and(is_typo) {
         return None;
     }
-    Some(match meant {
+    // The nearest name of an unrelated setting is no remedy.
+    Some(match meant.filter(|meant| is_protective(meant)) {
         Some(meant) => format!("Rename the variable to {meant}"),
         None => {
             "Remove the variable, and look up the setting with `cairn server --help`".to_owned()
@@ -232,6 +248,20 @@ mod tests {
             remedy("CAIRN_ENCRYPTION").unwrap(),
             "Rename the variable to CAIRN_ENCRYPT"
         );
+        assert!(remedy("CAIRN_SSE").unwrap().starts_with("Remove"));
+        let lazy: LazyCell<_> = LazyCell::new(super::known);
+        for (name, is_reported) in [
+            ("cairn_encrypt", true),
+            ("CARIN_ENCRYPT", true),
+            ("RESTIC_ENCRYPT", false),
+            ("cairn_memory", false),
+        ] {
+            assert_eq!(
+                remedy_for_prefix(name, &lazy).is_some(),
+                is_reported,
+                "{name}"
+            );
+        }
         for name in [
             "CAIRN_ENCRPYT",
             "CAIRN_AUTO_ENCRYPTION",
