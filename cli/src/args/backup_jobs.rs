@@ -101,7 +101,7 @@ pub(crate) struct ScheduleBackupsArgs {
     #[command(flatten)]
     pub(crate) bucket: BucketArgs,
     /// Interval between backups, such as 12h or 1d. The first backup starts at once. Without a --keep option, all backups stay.
-    /// A previous schedule passes on its --lock, --verify and --keep options, unless they get new values
+    /// A previous schedule passes on --lock and --verify, and its other --keep options if one is given
     #[arg(long, value_name = "TIME", value_parser = interval)]
     pub(crate) every: Option<u64>,
     /// Time of day of the later backups in UTC, such as 02:30

@@ -17,6 +17,9 @@ use crate::{BackupError, Backups, TargetAccess, tuning};
 
 /// The document that has the check value, in hexadecimal, if the proof came before [`LEVEL_OF_SAFE_DEFAULTS`].
 const EARLY_PROOF: &str = "backups/copied-key";
+/// The document that has the check value if the proof was given for a target on a data device. The client then accepts a
+/// copy on that device, so the proof covers no other target.
+const NEARBY_PROOF: &str = "backups/copied-key-nearby";
 
 /// Whether a request has shown that the master key has a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,15 +77,33 @@ impl Backups {
         }
     }
 
-    async fn is_key_copied(&self) -> Result<bool, S3Error> {
+    /// Records a valid proof that was given for a target.
+    pub(crate) async fn record_proof_for(&self, access: &TargetAccess) -> Result<(), BackupError> {
+        if !self.archiver()?.is_on_data_device(access).await {
+            return Ok(self.record_key_copy().await?);
+        }
+        let key = self.service.identities.read_master_key().await?;
+        let check = hex::encode(key.check_value());
+        Ok(self
+            .service
+            .documents
+            .overwrite(NEARBY_PROOF, &check)
+            .await?)
+    }
+
+    async fn is_key_copied(&self, is_target_on_data_device: bool) -> Result<bool, S3Error> {
         let service = &self.service;
         let key = service.identities.master_key().await?;
         let safeguards = service.cluster().read_cluster().await?.safeguards;
         if safeguards.is_some_and(|recorded| key.fits(&recorded.copied_master_key)) {
             return Ok(true);
         }
-        let early = service.documents.read::<String>(EARLY_PROOF).await?;
-        Ok(early.is_some_and(|early| early.document == hex::encode(key.check_value())))
+        let is_proven_in = async |document: &str| -> Result<bool, S3Error> {
+            let stored = service.documents.read::<String>(document).await?;
+            Ok(stored.is_some_and(|stored| stored.document == hex::encode(key.check_value())))
+        };
+        Ok(is_proven_in(EARLY_PROOF).await?
+            || (is_target_on_data_device && is_proven_in(NEARBY_PROOF).await?))
     }
 
     async fn locate_key(&self) -> Result<MasterKeyAnswer, S3Error> {
@@ -94,7 +115,9 @@ impl Backups {
     pub(crate) async fn require_key_copy(&self, access: &TargetAccess) -> Result<(), BackupError> {
         let answer = self.locate_key().await?;
         let is_on_data_device = self.archiver()?.is_on_data_device(access).await;
-        if is_at_risk(answer.place(), is_on_data_device) && !self.is_key_copied().await? {
+        if is_at_risk(answer.place(), is_on_data_device)
+            && !self.is_key_copied(is_on_data_device).await?
+        {
             return Err(BackupError::KeyNotCopied(uncopied(answer, None)));
         }
         Ok(())
@@ -121,7 +144,9 @@ impl Backups {
             }
         };
         let is_on_own_disks = named.is_some_and(Target::is_on_own_disks);
-        if !is_at_risk(answer.place(), is_on_own_disks) || self.is_key_copied().await? {
+        if !is_at_risk(answer.place(), is_on_own_disks)
+            || self.is_key_copied(is_on_own_disks).await?
+        {
             return Ok(None);
         }
         Ok(Some(uncopied(answer, named.map(|one| one.name.clone()))))

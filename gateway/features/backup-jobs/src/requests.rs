@@ -287,13 +287,17 @@ impl Backups {
             self.register(access, options).await
         } else {
             // The target is not contacted, because its disk may be in a drawer.
-            self.record_proof(options).await
+            self.record_proof(&access, options).await
         }
     }
 
-    async fn record_proof(&self, options: TargetOptions) -> Result<(), BackupError> {
+    async fn record_proof(
+        &self,
+        access: &TargetAccess,
+        options: TargetOptions,
+    ) -> Result<(), BackupError> {
         if options.key_proof == KeyProof::Valid {
-            self.record_key_copy().await?;
+            self.record_proof_for(access).await?;
         }
         Ok(())
     }
@@ -413,7 +417,7 @@ impl Backups {
         for _ in 0..tuning::WRITE_ATTEMPTS {
             if self.remember(&found, &sealed_secret).await? {
                 // The client has judged the place of the copy for this target, so a refused target proves nothing.
-                return self.record_proof(options).await;
+                return self.record_proof(&found.access, options).await;
             }
         }
         Err(target::contended())

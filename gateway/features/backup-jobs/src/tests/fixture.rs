@@ -50,6 +50,8 @@ pub(super) struct Contents {
     pub(super) kept: Vec<u64>,
     pub(super) last_plan: Option<PrunePlan>,
     pub(super) has_versioning: bool,
+    /// The names of the targets that lie on a data device.
+    pub(super) on_data_device: Vec<&'static str>,
     pub(super) importing_buckets: u64,
     pub(super) prune_error: Option<BackupError>,
     pub(super) damaged: Vec<BackupName>,
@@ -97,6 +99,10 @@ impl Archiver for FakeTarget {
             location: description,
             secret_key: Some(SecretKey::new(SECRET)),
         })
+    }
+
+    async fn is_on_data_device(&self, access: &TargetAccess) -> bool {
+        lock(&self.0).on_data_device.contains(&&*access.name)
     }
 
     async fn open(

@@ -65,6 +65,22 @@ async fn the_first_target_needs_one_proof_of_a_key_copy() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_proof_for_a_target_on_a_data_device_covers_no_other_target() {
+    let store = Store::new();
+    let metadata = &store.gateway.metadata;
+    metadata.set_key_place(MasterKeyPlace::DataDirectory);
+    store.target().on_data_device.push(TARGET);
+    let proof = proof(&store).await;
+    store
+        .schedule_with(json!({ "every": "1d", "key_proof": proof }))
+        .await;
+    store.schedule_with(json!({ "every": "12h" })).await;
+    let elsewhere = request("/elsewhere", json!({ "every": "1d" }));
+    let refused = store.backups.put_schedule(&store.jobs, elsewhere).await;
+    assert!(matches!(refused, Err(BackupError::KeyNotCopied(_))));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_existing_schedule_runs_on_while_the_status_asks_for_the_proof() {
     let store = Store::new();
     store.schedule(3).await;
