@@ -173,6 +173,33 @@ fn a_deleted_object_is_recovered_as_it_was_and_a_newer_object_is_kept() {
 }
 
 #[test]
+fn a_recovery_refuses_a_recreated_bucket_without_the_deny_statements() {
+    let site = Site::new(1);
+    let (server, target) = (site.start(), site.home().join("backups"));
+    let run = |words: &[&str]| backup(words, target.as_os_str(), &site.directories[0]);
+    let client = &server.client;
+    let deny_reads = || {
+        let policy = r#"{"Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject",
+            "Resource": "arn:aws:s3:::files/private/*"}]}"#;
+        let call = Call::new("PUT", "files").query("policy", "").body(policy);
+        send(client, call, &[]);
+    };
+    make_bucket(client, "files");
+    send(client, s3::put("files/key", b"text".to_vec()), &[]);
+    deny_reads();
+    must_run(&mut run(&["create"]));
+    send(client, Call::new("DELETE", "files/key"), &[]);
+    send(client, Call::new("DELETE", "files"), &[]);
+    make_bucket(client, "files");
+    let refused = must_fail(run(&["recover"]).arg("s3://files"));
+    assert!(refused.contains("had Deny statements"), "{refused}");
+    deny_reads();
+    must_run(run(&["recover"]).arg("s3://files"));
+    let recovered = send(client, Call::new("GET", "files/key"), &[]);
+    assert_eq!(recovered.text(), "text");
+}
+
+#[test]
 fn a_recovery_of_versions_heeds_markers_quotas_and_suspended_versioning() {
     let site = Site::new(1);
     let (server, target) = (site.start(), site.home().join("backups"));

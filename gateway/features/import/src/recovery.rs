@@ -410,12 +410,17 @@ impl Kind for Recovery {
             .contents(&access, asked.backup.as_deref())
             .await
             .map_err(job_error)?;
-        let (original, _) = asked.original(&backup).await?;
+        let (original, settings) = asked.original(&backup).await?;
         asked.check_prefix(&backup, original.id).await?;
         let existing = service.bucket(&to).await?;
         asked
             .check_destination(service, submission.origin, &original, existing.as_ref())
             .await?;
+        if let Some(existing) = &existing {
+            service
+                .check_inheritance(&original, &settings, existing)
+                .await?;
+        }
         let sealed = match &access.secret_key {
             Some(secret) => {
                 service

@@ -9,7 +9,7 @@ use cairn_policy::{Place, Policy, denials_for};
 use cairn_wire::metadata as wire;
 
 use crate::Service;
-use crate::settings::{BucketSettings, to_row};
+use crate::settings::{BucketSettings, parse, to_row};
 
 /// How the inherited policy of a fork begins. Its ID follows.
 const BEFORE_ID: &str = r#"{"Id":""#;
@@ -77,7 +77,42 @@ impl SourceBucket<'_> {
     }
 }
 
+/// Returns whether the policy of a bucket has a Deny statement.
+fn has_denials(name: &str, settings: &BucketSettings) -> bool {
+    let Some(Setting::BucketPolicy(policy)) = settings.get(Kind::BucketPolicy) else {
+        return false;
+    };
+    !matches!(denials_for(&policy.text, name, name), Ok(None))
+}
+
 impl Service {
+    /// Refuses to recover the objects of `original`, a bucket in a backup with these `settings`, into another existing bucket
+    /// without Deny statements, if the original had some. A start can have created that bucket again under the old name.
+    ///
+    /// # Errors
+    /// `InvalidRequest`, `ServiceUnavailable`.
+    #[boxed]
+    pub async fn check_inheritance(
+        &self,
+        original: &wire::Bucket,
+        settings: &[wire::BucketSetting],
+        existing: &wire::Bucket,
+    ) -> Result<(), S3Error> {
+        // The owner of the original itself has chosen its present settings.
+        if (existing.id, existing.created_ms) == (original.id, original.created_ms) {
+            return Ok(());
+        }
+        let (from, to) = (&original.name, &existing.name);
+        let (old, new) = (parse(from, settings)?, self.settings(existing).await?);
+        if !has_denials(from, &old) || has_denials(to, &new) {
+            return Ok(());
+        }
+        let message = format!(
+            "The policy of {from} had Deny statements, but the existing bucket {to} has none, so nothing was recovered. Name a bucket that does not exist with --to, which gets these statements. Otherwise delete {to} if it is empty, or give it a policy with Deny statements."
+        );
+        Err(S3Error::because(Code::InvalidRequest, message))
+    }
+
     /// Returns the first settings of the bucket `to`, which is created from `source`.
     ///
     /// # Errors
@@ -115,7 +150,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::settings::parse;
 
     /// Returns the policy that a recovered bucket gets from one that denies access to these resources.
     fn inherited(resources: &[String], to: &str) -> Result<Option<String>, S3Error> {
