@@ -103,6 +103,10 @@ fn restores_and_deletions_take_the_neighbours_of_a_folder_only_on_request() {
         must_put(&server.client, path, b"text");
     }
     must_run(&mut command("snapshot create docs first"));
+    for kind in ["copy", "move"] {
+        let words = format!("admin job submit {kind} s3://docs/log/ s3://docs/old --wait");
+        assert!(must_fail(&mut command(&words)).contains("\"old/\""));
+    }
     for words in [
         "snapshot restore docs first --prefix log",
         "admin bucket restore docs --to now --prefix log",

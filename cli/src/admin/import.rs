@@ -233,11 +233,17 @@ impl Importer<'_> {
 
     fn job(&self, kind: &str, bucket: &str, missing_keys: &str) -> NewJob {
         let mut specification = self.specification(bucket, missing_keys);
-        if kind == DELETION
-            && self.args.allow_empty
-            && let Some(fields) = specification.as_object_mut()
-        {
-            fields.insert("allow_empty".to_owned(), true.into());
+        let confirmations = [
+            ("allow_empty", self.args.allow_empty),
+            ("plain_prefix", self.args.plain_prefix),
+        ];
+        for (field, is_given) in confirmations {
+            if kind == DELETION
+                && is_given
+                && let Some(fields) = specification.as_object_mut()
+            {
+                fields.insert(field.to_owned(), true.into());
+            }
         }
         NewJob {
             kind: kind.to_owned(),

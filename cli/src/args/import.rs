@@ -59,6 +59,10 @@ pub(crate) struct ImportArgs {
     /// With --delete, delete the imported objects even if the source bucket or prefix is empty
     #[arg(long, requires = "delete")]
     pub(crate) allow_empty: bool,
+    /// With --delete, select every key that begins with the prefix. Otherwise a prefix such as log is refused if it would also
+    /// select logins.db
+    #[arg(long, requires = "delete")]
+    pub(crate) plain_prefix: bool,
     #[command(flatten)]
     pub(crate) waiting: WaitArgs,
 }

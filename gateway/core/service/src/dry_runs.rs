@@ -21,7 +21,9 @@ use crate::{BucketAccess, Service};
 /// name of the prefix can come before it.
 pub const NAMES_FOR_NEIGHBOUR: u32 = 3;
 
-fn is_folder(prefix: &str) -> bool {
+/// Returns whether a prefix stands for a folder or the whole bucket.
+#[must_use]
+pub fn is_folder(prefix: &str) -> bool {
     prefix.is_empty() || prefix.ends_with('/')
 }
 

@@ -30,7 +30,7 @@ use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
-use cairn_service::access::Entry;
+use cairn_service::access::{BucketRequest, Entry, Listed};
 use cairn_service::{BucketAccess, Service};
 use serde::{Deserialize, Serialize};
 
@@ -509,6 +509,13 @@ impl Kind for Compare {
             service.require_imported(&bucket, "a deletion").await?;
             let record = ImportRecord::read(service, &bucket).await?;
             withdrawn::require_single_source(&record, &specification)?;
+            if !submission.read::<Specification>()?.plain_prefix {
+                let request = BucketRequest::new(submission.origin, &to);
+                let access = service.open_bucket(&request).await?;
+                service
+                    .check_prefix(&access, &specification.prefix, Listed::Objects)
+                    .await?;
+            }
         }
         Ok(prepared)
     }

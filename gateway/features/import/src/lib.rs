@@ -155,6 +155,9 @@ struct Specification {
     /// Whether `import-delete` may delete objects although the source lists nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     allow_empty: bool,
+    /// Whether the prefix of `import-delete` is meant to select more than a folder. Only the submission reads this.
+    #[serde(default, skip_serializing)]
+    plain_prefix: bool,
     /// Whether the bucket takes the place of a bucket on MinIO's volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     takeover: bool,

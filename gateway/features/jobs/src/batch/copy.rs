@@ -545,6 +545,7 @@ impl Specified for Specification {
         if from.bucket() == to.bucket && to.prefix == from.prefix {
             return Err(invalid("the objects would be copied to themselves"));
         }
+        from.check_new_prefix(&to.prefix)?;
         let key = ObjectKey::parse(format!("{}key", to.prefix))?;
         let target = self.open_target(service, origin).await?;
         self.to.bucket_id = BucketBinding::to(service, &target).await?;

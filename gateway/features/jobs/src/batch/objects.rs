@@ -8,6 +8,7 @@ use cairn_objects::conditions::{EtagMatch, ReadConditions};
 use cairn_objects::range::ByteRange;
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
 use cairn_service::access::{BucketAction, BucketRequest, Intent, ListParameters, Listed, Listing};
+use cairn_service::dry_runs::is_folder;
 use cairn_service::listings::ListObjects;
 use cairn_service::objects::{FoundFor, ReadObject, Version};
 use cairn_service::{BucketAccess, Service, bucket_snapshots};
@@ -179,6 +180,24 @@ impl From<Fault> for S3Error {
 }
 
 impl Objects {
+    /// Refuses a new prefix if only one of the two prefixes ends a folder. A move of `in/s.db` from `in/` to `log` would replace
+    /// `logs.db`.
+    pub(super) fn check_new_prefix(&self, new_prefix: &str) -> Result<(), S3Error> {
+        let prefix = &self.prefix;
+        if self.plain_prefix || is_folder(prefix) == is_folder(new_prefix) {
+            return Ok(());
+        }
+        let unfinished = if is_folder(prefix) {
+            new_prefix
+        } else {
+            prefix
+        };
+        Err(invalid(format!(
+            "only one of the prefixes {prefix:?} and {new_prefix:?} is a folder, so nothing was changed. Write \"{unfinished}/\" \
+             for the folder. To replace the one text with the other, add --plain-prefix (\"plain_prefix\": true in the JSON API)."
+        )))
+    }
+
     /// Returns the name of the bucket.
     pub(super) fn bucket(&self) -> &str {
         &self.bucket

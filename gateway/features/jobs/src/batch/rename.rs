@@ -281,6 +281,7 @@ impl Specified for Specification {
         if self.to.prefix == self.objects.prefix {
             return Err(invalid("the objects would be moved to themselves"));
         }
+        self.objects.check_new_prefix(&self.to.prefix)?;
         if !self.to.prefix.is_empty() {
             ObjectKey::parse(self.to.prefix.clone())?;
         }

@@ -109,6 +109,24 @@ async fn nothing_is_deleted_in_a_bucket_with_another_source() {
 }
 
 #[tokio::test]
+async fn a_deletion_takes_the_neighbours_of_a_folder_only_on_request() {
+    let site = site();
+    let old = OldBucket::start(&["log/a", "logins.db"], false).await;
+    let working = work(&site);
+    import(&site, &old, "job").await;
+    old.remove("logins.db");
+    for (fields, status) in [
+        (json!({ "prefix": "log" }), 400),
+        (json!({ "prefix": "log/" }), 200),
+        (json!({ "prefix": "log", "plain_prefix": true }), 200),
+    ] {
+        let response = dry_run_of_deletion(&site, &old, &fields).await;
+        assert_eq!(response.status, status, "{}", response.text());
+    }
+    working.abort();
+}
+
+#[tokio::test]
 async fn a_source_that_lists_nothing_deletes_only_on_request() {
     for (has_versions, prefix) in [(false, ""), (true, ""), (false, "a"), (true, "a")] {
         let (site, old) = (site(), OldBucket::start(&["a", "b"], has_versions).await);
