@@ -101,6 +101,11 @@ fn a_revoked_key_stays_revoked() {
     let declared = declaration("photos", "own");
     must_run(&mut apply(&site, &server, &declared, "third-secret"));
     await_access(&server, "third-secret", [200, 403]);
+    for former in [SECRET, "second-secret"] {
+        let mut rollback = apply(&site, &server, &declared, former);
+        assert!(must_run_and_say(&mut rollback).contains("stays revoked"));
+    }
+    await_access(&server, "third-secret", [200, 403]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use cairn_import::import_iam::IamTarget as _;
 use cairn_policy::minio;
 use serde_json::{Value, json};
 
-use self::applied_secret::Fingerprint;
+use self::applied_secret::AppliedSecrets;
 use self::declaration::{Declaration, Policy, User};
 use super::Client;
 use super::accounts::{self, Account, text_of};
@@ -128,7 +128,9 @@ fn apply_user(account: &Account<'_>, user: &User, secret_key: &str) -> Result<Ou
     let (response, creation) = match account.call("GetUser", &named) {
         Ok(response) => (response, Outcome::Unchanged),
         Err(why) if why.has_code("NoSuchEntity") => {
-            if applied_secret::belonged_to_removed_user(account, &user.name, secret_key)? {
+            if let Some(applied) = AppliedSecrets::read(account, &user.name)?
+                && applied.contains(secret_key)?
+            {
                 console::notice(format_args!(
                     "The user {} was removed, so the declared secret key stays revoked. To create the user again, declare a new secret key.",
                     printable(&user.name)
@@ -194,6 +196,7 @@ fn has_secret(account: &Account<'_>, access_key: &str, secret_key: &str) -> Resu
 /// Applies each secret key once. An operator may have revoked a leaked key, and an upgrade must not bring that key back.
 fn set_key(account: &Account<'_>, record: &Value, secret_key: &str) -> Result<Outcome, Fatal> {
     let user = text_of(record, "UserName");
+    let mut applied = AppliedSecrets::open(account, record)?;
     let named = json!({ "UserName": user });
     let keys = account.list("ListAccessKeys", &named, "AccessKeyMetadata")?;
     let known = keys.iter().find(|key| text_of(key, "AccessKeyId") == user);
@@ -203,11 +206,8 @@ fn set_key(account: &Account<'_>, record: &Value, secret_key: &str) -> Result<Ou
         ));
         return Ok(Outcome::Unchanged);
     }
-    let fingerprint = Fingerprint::of(record, secret_key)?;
     let works = known.is_some() && has_secret(account, user, secret_key)?;
-    if fingerprint.is_recorded(account)? {
-        // The declaration may be older than the role, or a rollback may have changed it.
-        fingerprint.record_in_role(account)?;
+    if applied.contains(secret_key)? {
         if !works {
             console::notice(format_args!(
                 "The access key {user} was removed or replaced, so the declared secret key stays revoked. Declare a new secret key."
@@ -216,7 +216,7 @@ fn set_key(account: &Account<'_>, record: &Value, secret_key: &str) -> Result<Ou
         return Ok(Outcome::Unchanged);
     }
     if works {
-        fingerprint.record(account)?;
+        applied.add(account, secret_key)?;
         return Ok(Outcome::Unchanged);
     }
     let mut new = json!({ "UserName": user, "AccessKeyId": user, "SecretAccessKey": secret_key });
@@ -230,6 +230,6 @@ fn set_key(account: &Account<'_>, record: &Value, secret_key: &str) -> Result<Ou
         )?;
     }
     account.call("CreateAccessKey", &new)?;
-    fingerprint.record(account)?;
+    applied.add(account, secret_key)?;
     Ok(Outcome::Updated)
 }

@@ -1,8 +1,8 @@
-//! Remembers in a tag of the user which secret keys were applied.
+//! Remembers which secret keys were applied to a user.
 //!
 //! An operator who removes or replaces a leaked key may leave its secret in the declaration. Without this record, the next
-//! run, or a rollback to an earlier declaration, would bring the leaked key back. Tags end with their user, so a role that
-//! cannot be assumed has the last fingerprint too.
+//! run, or a rollback to an earlier declaration, would bring the leaked key back. The record must outlive its user, so it is
+//! the tag of a role that cannot be assumed.
 
 use argon2::Argon2;
 use cairn_digest::Sha256;
@@ -12,115 +12,97 @@ use serde_json::{Value, json};
 use crate::Fatal;
 use crate::admin::accounts::{Account, text_of};
 
+/// The role's tag has a salt and the fingerprints, with blanks between them. Release 0.5.0 gave this tag to the user, without
+/// the salt.
 const TAG: &str = "apply:secret-key";
-/// The number of fingerprints that fit into the value of a tag, with blanks between them.
+/// The number of fingerprints that fit into the value of a tag.
 const FINGERPRINTS_MAX: usize = 7;
 
-/// A declared secret key, in the form that the tag has.
-pub(super) struct Fingerprint<'a> {
-    user: &'a str,
-    salt: &'a str,
-    hash: String,
+/// The secret keys that were applied under one user name.
+pub(super) struct AppliedSecrets {
+    user: String,
+    /// The ID of the first user with this name.
+    salt: String,
+    /// The newest comes first.
+    fingerprints: Vec<String>,
 }
 
-impl<'a> Fingerprint<'a> {
-    /// `user` is an IAM record. Other users may read its tags, so the fingerprint is a salted password hash.
-    pub(super) fn of(user: &'a Value, secret_key: &str) -> Result<Self, Fatal> {
-        let salt = text_of(user, "UserId");
-        Ok(Self {
-            user: text_of(user, "UserName"),
+impl AppliedSecrets {
+    /// Reads the record for a user name. Returns `None` if nothing was applied under this name.
+    pub(super) fn read(account: &Account<'_>, user: &str) -> Result<Option<Self>, Fatal> {
+        let named = json!({ "RoleName": role_name(user) });
+        let tags = match account.list("ListRoleTags", &named, "Tags") {
+            Err(why) if why.has_code("NoSuchEntity") => return Ok(None),
+            listed => listed?,
+        };
+        let mut words = words_of_tag(&tags);
+        Ok(words.next().map(|salt| Self {
+            user: user.to_owned(),
             salt,
-            hash: hash(secret_key, salt)?,
-        })
+            fingerprints: words.collect(),
+        }))
     }
 
-    /// Keeps the fingerprint beyond the removal of the user.
-    pub(super) fn record_in_role(&self, account: &Account<'_>) -> Result<(), Fatal> {
-        let (name, value) = (role_name(self.user), format!("{} {}", self.salt, self.hash));
-        let tags = json!([{ "Key": TAG, "Value": value }]);
-        match recorded_in_role(account, self.user)? {
-            Some(recorded) if recorded == value => Ok(()),
-            Some(_) => account
-                .call("TagRole", &json!({ "RoleName": name, "Tags": tags }))
-                .map(drop),
-            None => {
-                let trust = json!({
-                    "Version": "2012-10-17",
-                    "Statement": [{ "Effect": "Deny", "Principal": { "AWS": "*" }, "Action": "sts:AssumeRole" }],
-                });
-                let role = json!({
-                    "RoleName": name,
-                    "Description": format!("Keeps cairn admin apply from reviving the key of {}", self.user),
-                    "AssumeRolePolicyDocument": trust.to_string(),
-                    "Tags": tags,
-                });
-                account.call("CreateRole", &role).map(drop)
-            }
+    /// Reads or creates the record of an existing user. `user` is an IAM record.
+    pub(super) fn open(account: &Account<'_>, user: &Value) -> Result<Self, Fatal> {
+        let name = text_of(user, "UserName");
+        if let Some(stored) = Self::read(account, name)? {
+            return Ok(stored);
         }
+        let tags = account.list("ListUserTags", &json!({ "UserName": name }), "Tags")?;
+        let created = Self {
+            user: name.to_owned(),
+            salt: text_of(user, "UserId").to_owned(),
+            fingerprints: words_of_tag(&tags).collect(),
+        };
+        let trust = json!({
+            "Version": "2012-10-17",
+            "Statement": [{ "Effect": "Deny", "Principal": { "AWS": "*" }, "Action": "sts:AssumeRole" }],
+        });
+        let role = json!({
+            "RoleName": role_name(name),
+            "Description": format!("Keeps cairn admin apply from reviving the keys of {name}"),
+            "AssumeRolePolicyDocument": trust.to_string(),
+            "Tags": created.tags(),
+        });
+        account.call("CreateRole", &role)?;
+        Ok(created)
     }
 
-    pub(super) fn is_recorded(&self, account: &Account<'_>) -> Result<bool, Fatal> {
-        Ok(self.recorded(account)?.contains(&self.hash))
+    pub(super) fn contains(&self, secret_key: &str) -> Result<bool, Fatal> {
+        Ok(self.fingerprints.contains(&self.fingerprint(secret_key)?))
     }
 
-    pub(super) fn record(&self, account: &Account<'_>) -> Result<(), Fatal> {
-        let mut all = self.recorded(account)?;
-        all.insert(0, self.hash.clone());
-        all.truncate(FINGERPRINTS_MAX);
-        let tagged =
-            json!({ "UserName": self.user, "Tags": [{ "Key": TAG, "Value": all.join(" ") }] });
-        account.call("TagUser", &tagged)?;
-        self.record_in_role(account)
+    pub(super) fn add(&mut self, account: &Account<'_>, secret_key: &str) -> Result<(), Fatal> {
+        self.fingerprints.insert(0, self.fingerprint(secret_key)?);
+        self.fingerprints.truncate(FINGERPRINTS_MAX);
+        let tagged = json!({ "RoleName": role_name(&self.user), "Tags": self.tags() });
+        account.call("TagRole", &tagged).map(drop)
     }
 
-    /// Returns the fingerprints of the user, the newest first.
-    fn recorded(&self, account: &Account<'_>) -> Result<Vec<String>, Fatal> {
-        let tags = account.list("ListUserTags", &json!({ "UserName": self.user }), "Tags")?;
-        let own = tags.iter().filter(|tag| text_of(tag, "Key") == TAG);
-        let all = own.flat_map(|tag| text_of(tag, "Value").split(' '));
-        Ok(all.map(str::to_owned).collect())
+    fn tags(&self) -> Value {
+        let value = format!("{} {}", self.salt, self.fingerprints.join(" "));
+        json!([{ "Key": TAG, "Value": value.trim_end() }])
+    }
+
+    /// Other users may read the tags, so the fingerprint is a salted password hash.
+    fn fingerprint(&self, secret_key: &str) -> Result<String, Fatal> {
+        let mut hash = [0; 16];
+        Argon2::default()
+            .hash_password_into(secret_key.as_bytes(), self.salt.as_bytes(), &mut hash)
+            .map_err(|error| Fatal::new("the secret key cannot be hashed", error))?;
+        Ok(hex::encode(hash))
     }
 }
 
-/// Returns whether this secret key was the last one that was applied to a user who no longer exists.
-pub(super) fn belonged_to_removed_user(
-    account: &Account<'_>,
-    user: &str,
-    secret_key: &str,
-) -> Result<bool, Fatal> {
-    let recorded = recorded_in_role(account, user)?.unwrap_or_default();
-    match recorded.split_once(' ') {
-        Some((salt, recorded)) => Ok(hash(secret_key, salt)? == recorded),
-        None => Ok(false),
-    }
-}
-
-/// Returns the salt and the hash, or `None` if the user has no role yet.
-fn recorded_in_role(account: &Account<'_>, user: &str) -> Result<Option<String>, Fatal> {
-    match account.list(
-        "ListRoleTags",
-        &json!({ "RoleName": role_name(user) }),
-        "Tags",
-    ) {
-        Ok(tags) => {
-            let own = tags.iter().find(|tag| text_of(tag, "Key") == TAG);
-            Ok(Some(own.map_or("", |tag| text_of(tag, "Value")).to_owned()))
-        }
-        Err(why) if why.has_code("NoSuchEntity") => Ok(None),
-        Err(why) => Err(why),
-    }
+fn words_of_tag(tags: &[Value]) -> impl Iterator<Item = String> {
+    let own = tags.iter().filter(|tag| text_of(tag, "Key") == TAG);
+    own.flat_map(|tag| text_of(tag, "Value").split_whitespace())
+        .map(str::to_owned)
 }
 
 /// A user's name can be as long as a role's, so the role is named after its digest.
 fn role_name(user: &str) -> String {
     let digest = hex::encode(Sha256::of(user));
     format!("apply-{}", digest.get(..16).unwrap_or_default())
-}
-
-fn hash(secret_key: &str, salt: &str) -> Result<String, Fatal> {
-    let mut hash = [0; 16];
-    Argon2::default()
-        .hash_password_into(secret_key.as_bytes(), salt.as_bytes(), &mut hash)
-        .map_err(|error| Fatal::new("the secret key cannot be hashed", error))?;
-    Ok(hex::encode(hash))
 }
