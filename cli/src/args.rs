@@ -303,7 +303,7 @@ pub(crate) struct ServeArgs {
     pub(crate) audit_log: Option<PathBuf>,
     /// Target for bucket event notifications, for example orders=https://hooks.example/s3. Can be repeated, or given as
     /// a space-separated list
-    #[arg(long, value_name = "NAME=URL", env = "CAIRN_NOTIFY", value_parser = Setting(parse::targets))]
+    #[arg(long, value_name = "NAME=URL", env = "CAIRN_NOTIFY", hide_env_values = true, value_parser = Setting(parse::targets))]
     pub(crate) notify: Vec<parse::Targets>,
     /// File containing one NAME=CREDENTIALS line per notification target. Alternatively, set `CAIRN_NOTIFY_CREDENTIALS`
     #[arg(long, value_name = "FILE", env = "CAIRN_NOTIFY_CREDENTIALS_FILE", value_parser = setting::path())]
@@ -423,7 +423,7 @@ impl ServeArgs {
 #[derive(Debug, Parser)]
 pub(crate) struct TraceArgs {
     /// Export request traces to this OpenTelemetry collector (OTLP over HTTP), for example http://127.0.0.1:4318
-    #[arg(long = "traces", value_name = "URL", env = "CAIRN_TRACES", value_parser = Setting(Collector::parse))]
+    #[arg(long = "traces", value_name = "URL", env = "CAIRN_TRACES", hide_env_values = true, value_parser = Setting(Collector::parse))]
     pub(crate) collector: Option<Collector>,
 }
 

@@ -42,7 +42,7 @@ impl InheritedOptions {
 #[derive(Clone, Debug, Default, Parser)]
 pub(crate) struct ConnectArgs {
     /// URL of the store. Defaults to the address stored in --dir, or http://127.0.0.1:9000
-    #[arg(long, alias = "endpoint-url", global = true, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
+    #[arg(long, alias = "endpoint-url", global = true, value_name = "URL", env = "CAIRN_ENDPOINT", hide_env_values = true, value_parser = setting::word())]
     pub(crate) endpoint: Option<String>,
     /// CA certificates for HTTPS (PEM). Defaults to the self-signed certificate in --dir, or the system's trusted
     /// certificates

@@ -135,36 +135,15 @@ impl SchemeChoice {
             DomainLevel::Disk => "disk",
             DomainLevel::Node | DomainLevel::Zone => "machine",
         };
+        // The message goes to the log, so it does not repeat the command line, whose options can contain secrets.
         Err(Fatal::from_text(format!(
-            "this start adds a {part} to a store with the scheme {} and the failure domain {}, so the loss of any one {part} would lose objects. Nothing was changed. {problem}: `{} --coding {}` protects new objects, and re-encodes the existing objects. To accept the risk instead, use {}",
+            "this start adds a {part} to a store with the scheme {} and the failure domain {}, so the loss of any one {part} would lose objects. Nothing was changed. {problem}: the same command with `--coding {}` protects new objects, and re-encodes the existing objects. To accept the risk instead, use {}",
             current.coding,
             current.domain,
-            command_without_scheme(std::env::args_os().skip(1).map(PathBuf::from)),
             advised.unwrap_or(current.coding),
             current.keeping_options(),
         )))
     }
-}
-
-/// The command line with these arguments, without the options of the scheme. A join token is left out too, because
-/// the message goes to the log.
-fn command_without_scheme(mut arguments: impl Iterator<Item = PathBuf>) -> String {
-    let mut words = vec!["cairn".to_owned()];
-    while let Some(argument) = arguments.next() {
-        let text = argument.to_string_lossy();
-        match text.split('=').next() {
-            Some("--coding" | "--failure-domain") if text.contains('=') => {}
-            Some("--coding" | "--failure-domain") => drop(arguments.next()),
-            Some("--token") => {
-                if !text.contains('=') {
-                    arguments.next();
-                }
-                words.push("--token TOKEN".to_owned());
-            }
-            _ => words.push(files::pasteable(&argument)),
-        }
-    }
-    words.join(" ")
 }
 
 /// The number of disks of each node.
@@ -319,12 +298,5 @@ mod tests {
             let decided = asked.decide(current, added, machines).unwrap();
             assert_eq!(decided, planned, "{current:?} {asked:?}");
         }
-    }
-
-    #[test]
-    fn the_advised_command_drops_the_refused_scheme_and_the_token() {
-        let words = "server,my disk,--coding,4+2,--failure-domain=node,--token,secret";
-        let command = command_without_scheme(words.split(',').map(PathBuf::from));
-        assert_eq!(command, "cairn server 'my disk' --token TOKEN");
     }
 }
