@@ -164,6 +164,12 @@ fn a_restart_with_the_same_bootstrap_file_undoes_no_revocation() {
     }
     restart(DECLARED, Some(DECLARED)).stop();
     restart(LEAKED, Some(DECLARED)).stop();
+
+    let renamed = std::fs::read_to_string(&file)
+        .unwrap()
+        .replace("alice", "bob");
+    std::fs::write(&file, renamed).unwrap();
+    assert!(!is_accepted(&site.start().client, LEAKED));
 }
 
 #[test]

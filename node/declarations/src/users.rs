@@ -170,6 +170,29 @@ async fn apply_user(
     ensure(metadata, declared, entropy).await
 }
 
+/// Returns whether one of the accounts has had the declared keys, and has other keys now.
+async fn has_replaced_keys(
+    metadata: &dyn MetadataService,
+    accounts: &[User],
+    declared: &User,
+) -> Result<bool, Fatal> {
+    let has_history = |account: &&User| {
+        account
+            .extra
+            .iter()
+            .any(|one| one.name == KeyHistory::SETTING)
+    };
+    for mut account in accounts.iter().filter(has_history).cloned() {
+        let history = open(metadata, &mut account).await?;
+        if history.contains(&declared.access_key, &declared.secret_key)
+            && !has_same_keys(&account, declared)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Returns the ID of an existing account for which a bootstrap file declares keys that were never applied.
 pub async fn with_unapplied_keys(
     metadata: &dyn MetadataService,
@@ -203,6 +226,12 @@ pub async fn apply_bootstrap(
             tracing::warn!(
                 "the account {0} of the bootstrap file was removed, and stays removed. Delete its entries from the file, or run `cairn admin user add {0} --reopen`",
                 user.id
+            );
+            declared_buckets.retain(|bucket| bucket.owner() != user.id);
+        } else if stored.is_none() && has_replaced_keys(metadata, &accounts, &user).await? {
+            tracing::warn!(
+                account = user.id,
+                "the account is not created, because its keys were replaced in another account, and stay revoked. Declare new keys"
             );
             declared_buckets.retain(|bucket| bucket.owner() != user.id);
         } else {

@@ -345,7 +345,7 @@ impl Credentials {
 
 fn warn_of_revoked(source: impl std::fmt::Display) {
     tracing::warn!(
-        "the root keys in {source} were replaced earlier, and stay revoked. Root keeps its current keys. To change them, choose a secret key that root has never had"
+        "the root keys in {source} were replaced earlier, and stay revoked. Root keeps its current keys. To change them, choose a new secret key"
     );
 }
 
