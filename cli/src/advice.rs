@@ -25,6 +25,12 @@ pub(crate) fn remember_options(options: Vec<String>) {
     OPTIONS.get_or_init(|| options);
 }
 
+/// Adds the user's options to an advised command that could do harm in another store.
+pub(crate) fn for_same_store(command: String) -> String {
+    let options = OPTIONS.get().into_iter().flatten();
+    options.fold(command, |command, option| format!("{command} {option}"))
+}
+
 /// Notes a text that is printed for the user.
 pub(crate) fn observe(text: &str) {
     if OPTIONS.get().is_some_and(|options| !options.is_empty()) && lacks_store(text) {

@@ -182,7 +182,10 @@ fn a_user_of_several_buckets_is_added_shown_and_removed() {
     ));
     let refused = must_fail(&mut admin("user remove app"));
     for form in ["user remove tenant", "user remove app --account root"] {
-        assert!(refused.contains(form), "{refused}");
+        assert!(
+            refused.contains(&format!("{form} --")),
+            "the store is named: {refused}"
+        );
     }
     must_run(&mut admin(
         "user add app --account app --replace-keys --access-key tenant --secret-key other-secret",

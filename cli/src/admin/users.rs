@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::accounts::{Account, CreatedKey, NO_SUCH_ENTITY, explain};
 use super::{Client, accounts, usage, user_permissions};
+use crate::advice::for_same_store;
 use crate::args::{NewUserArgs, UserCommand};
 use crate::{Fatal, console};
 
@@ -118,7 +119,7 @@ fn remove(client: &Client, name: &str) -> Result<(), Fatal> {
             let mut forms: Vec<_> = named.iter().map(|one| removal_of(one, name)).collect();
             forms.extend(is_user.then(|| {
                 let name = shell_word(name);
-                format!("the user of the account root: cairn admin user remove {name} --account root")
+                for_same_store(format!("the user of the account root: cairn admin user remove {name} --account root"))
             }));
             let forms = forms.join("\n  ");
             let why = format!("the name is ambiguous, so nothing was removed. To remove\n  {forms}");
@@ -137,13 +138,13 @@ fn removal_of(account: &User, ambiguous: &str) -> String {
     let id = shell_word(&account.id);
     let mut names = [&account.access_key, &account.id].into_iter();
     match names.find(|name| *name != ambiguous) {
-        Some(name) => format!(
+        Some(name) => for_same_store(format!(
             "the account {id}: cairn admin user remove {}",
             shell_word(name)
-        ),
-        None => format!(
-            "the account {id}: cairn admin user add {id} --account {id} --replace-keys, and then remove it by its new access key"
-        ),
+        )),
+        None => for_same_store(format!(
+            "the account {id}, give it a new access key, and then remove it by that key: cairn admin user add {id} --account {id} --replace-keys"
+        )),
     }
 }
 
@@ -171,10 +172,16 @@ fn check_replacement(client: &Client, args: &NewUserArgs) -> Result<(), Fatal> {
         None => return Ok(()),
     };
     let (name, account) = (shell_word(&args.id), shell_word(account));
+    let of_user = for_same_store(format!(
+        "cairn admin key add --user {name} --account {account}"
+    ));
+    let of_account = for_same_store(format!(
+        "cairn admin user add {name} --account {name} --replace-keys"
+    ));
     let why = format!(
         "--replace-keys applies to accounts, not to their users, so nothing was changed. To replace the keys of\n  \
-         the user of the account {account}: cairn admin key add --user {name} --account {account}, and then `key remove` for the old key\n  \
-         an account named {name}: cairn admin user add {name} --account {name} --replace-keys"
+         the user of the account {account}: `{of_user}`, and then `key remove` for the old key\n  \
+         an account named {name}: `{of_account}`"
     );
     Err(Fatal::new(&args.id, why))
 }
