@@ -109,7 +109,7 @@ fn nothing_takes_the_copied_objects_for_the_whole_bucket() {
     assert!(site.home().join("files/plain/copied").exists());
 
     let _server = start(&site);
-    must_run(&mut admin(&site, "job cancel minio-plain"));
+    must_run(&mut admin(&site, "job cancel minio-plain --force"));
     must_run(&mut submit(jobs[0]));
 }
 
@@ -232,7 +232,7 @@ fn a_removed_bucket_comes_back_with_its_default_retention_from_the_start() {
     wait_for_status(&site, job, "resting");
     assert!(must(client, &lock("GET")).text().contains("<Days>7</Days>"));
     flip(&object, "part.1");
-    must_run(&mut admin(&site, &format!("job cancel {job}")));
+    must_run(&mut admin(&site, &format!("job cancel {job} --force")));
     must_run(&mut admin(
         &site,
         "import --from minio-volume --bucket locked --live --wait",
@@ -307,7 +307,7 @@ fn an_emptied_volume_is_ignored_and_an_unfinished_import_shows_in_the_health() {
         })
     };
     wait_for_health(r#""status":"degraded""#);
-    must_run(&mut admin(&site, "job cancel minio-plain"));
+    must_run(&mut admin(&site, "job cancel minio-plain --force"));
     must_run(&mut admin(&site, "omission accept --all"));
     wait_for_health(r#""status":"ok""#);
 }

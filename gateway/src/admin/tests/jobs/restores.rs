@@ -245,12 +245,9 @@ async fn a_prefix_that_selects_nothing_gets_a_warning() {
 async fn a_job_that_changes_objects_refuses_the_neighbours_of_a_folder() {
     let site = with_objects(&["log", "log/1", "logins.db"]).await;
     for (kind, mut specification) in [
-        (
-            "copy",
-            json!({"to": {"bucket": "bucket", "prefix": "out/"}}),
-        ),
+        ("copy", json!({"to": {"bucket": "bucket", "prefix": "out"}})),
         ("tag", json!({"set": {"a": "b"}})),
-        ("move", json!({"to": {"prefix": "moved/"}})),
+        ("move", json!({"to": {"prefix": "moved"}})),
         ("delete", json!({})),
     ] {
         specification["objects"] = json!({"bucket": "bucket", "prefix": "log"});
