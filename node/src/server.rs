@@ -33,7 +33,7 @@ use cairn_dirs::growth::{self, Scheme};
 use cairn_dirs::hung_dirs::{self, Needed};
 use cairn_dirs::identity::{Directories, new_store, node_dir};
 use cairn_dirs::world::World;
-use cairn_dirs::{dir_probe, endpoint, file_permissions, lone_disk, master_key};
+use cairn_dirs::{dir_probe, endpoint, file_permissions, master_key, partial_mirror};
 use cairn_gateway::Gateway;
 use cairn_host::Fatal;
 use cairn_membership::startup_calls;
@@ -138,7 +138,7 @@ async fn serve(
     gateway: GatewayRole,
     signals: Signals,
 ) -> Result<(), Fatal> {
-    lone_disk::use_up_confirmation(&server.directories.paths);
+    partial_mirror::use_up_confirmation(&server.directories.paths);
     if let Some(service) = server.settings.service_record() {
         service.remember(&server.directories.responding().paths);
     }
@@ -184,7 +184,7 @@ fn open_directories(
     // A directory may have begun to hang while the server waited for the other members.
     let hung = member.map(|_| hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any));
     let dirs = &settings.dirs;
-    lone_disk::check(dirs, &settings.fast_dirs, member)?;
+    partial_mirror::check(dirs, &settings.fast_dirs, member)?;
     let peers = membership.map_or(&[][..], |one| &one.founding_machines);
     let planned = growth::plan(dirs, member, peers, settings.scheme_choice())?;
     let directories = match member.map(|member| &member.profile) {

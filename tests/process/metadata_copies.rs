@@ -95,6 +95,29 @@ fn one_of_two_disks_starts_only_with_a_confirmation_or_a_replacement() {
 }
 
 #[test]
+fn only_one_half_of_four_disks_starts_without_a_confirmation() {
+    let site = Site::new(4);
+    site.start().stop();
+    let (first_half, second_half) = site.directories.split_at(2);
+    let without = |half: &[std::path::PathBuf], start: &dyn Fn()| {
+        for dir in half {
+            rename(dir, &dir.with_extension("away"));
+        }
+        start();
+        for dir in half {
+            rename(&dir.with_extension("away"), dir);
+        }
+    };
+    without(second_half, &|| {
+        site.launch().wait_for_status("it serves", |_| true);
+    });
+    without(first_half, &|| {
+        site.refuses("cairn-start-alone`");
+    });
+    site.start().stop();
+}
+
+#[test]
 fn a_disk_that_has_survived_the_other_in_a_running_server_needs_no_confirmation() {
     let site = Site::new(2);
     let server = site.start();

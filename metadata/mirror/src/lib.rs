@@ -62,7 +62,7 @@ pub enum MirrorError {
     Missing,
     /// Two disks were used without each other, and both have changed.
     #[error(
-        "the metadata on disk {0} and disk {1} of those that were named was changed on each without the other: start without the one whose changes are to be dropped"
+        "the metadata on disk {0} and disk {1} of those that were named was changed on each without the other. Choose whose changes to drop, and move the folder `metadata` out of that disk and of each disk that ran with it"
     )]
     Diverged(usize, usize),
     /// A disk that has come back is not overwritten, because it may have changes that the running copies lack.

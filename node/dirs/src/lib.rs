@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   metadata_keeper, start_check       keeps the metadata on disks that work; predicts a start for `cairn doctor`
-//!   growth, lone_disk, service_record  refuse a start whose added or missing disks would endanger data
+//!   growth, partial_mirror             refuse a start whose added or missing disks would endanger data
+//!   service_record                     remembers the store of a service
 //!   data_dirs                          opens and closes the metadata and the segments
 //!   rollback, damaged_metadata         finds outdated and damaged metadata before anything is changed
 //!   fast_dirs, file_permissions        `--metadata-dir` and `--index-dir`; the access to all files
@@ -31,10 +32,10 @@ pub mod identity;
 mod index_pointer;
 pub mod key_location;
 pub mod layout;
-pub mod lone_disk;
 pub mod master_key;
 pub mod metadata_files;
 pub mod metadata_keeper;
+pub mod partial_mirror;
 pub mod restore_mark;
 pub mod rollback;
 pub mod service_record;

@@ -14,7 +14,7 @@ use crate::data_dirs::{self, StoreIn};
 use crate::fast_dirs::{FastDirSettings, FastDirs};
 use crate::identity::node_dir::{self, NodeDir, State};
 use crate::identity::{self, Directories, Survey};
-use crate::{lone_disk, master_key, metadata_files, rollback};
+use crate::{master_key, metadata_files, partial_mirror, rollback};
 
 /// What a start that succeeds would find.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub fn check(
     let given = master_key::given_for(key_file, dirs)?;
     let member = NodeDir::newest(dirs)?;
     if member.as_ref().is_none_or(NodeDir::is_server) {
-        lone_disk::check(dirs, &FastDirSettings::default(), member.as_ref())?;
+        partial_mirror::check(dirs, &FastDirSettings::default(), member.as_ref())?;
     }
     let member = member.map(|member| member.profile);
     let survey = match &member {
