@@ -51,13 +51,13 @@ impl Token {
 #[derive(Clone, Debug)]
 pub struct NameRule {
     tokens: Vec<Token>,
-    /// Whether the pattern has no wildcard. It can then be the name of a folder.
-    is_literal: bool,
+    /// Whether the pattern ends with a name without wildcards, which can be that of a folder.
+    can_name_folder: bool,
     includes: bool,
 }
 
 impl NameRule {
-    /// Reads a pattern. One that ends with a slash, or names a folder without wildcards, stands for everything in that folder.
+    /// Reads a pattern. One that ends with a slash, or with the plain name of a folder, stands for everything in that folder.
     ///
     /// # Errors
     /// A pattern that no relative name can match.
@@ -90,18 +90,26 @@ impl NameRule {
             });
         }
         tokens.extend(pattern.ends_with('/').then_some(Token::Star));
+        let last = pattern.rsplit('/').next().unwrap_or_default();
         Ok(Self {
-            is_literal: !pattern.ends_with('/') && !pattern.contains(['*', '?', '[']),
+            can_name_folder: !last.is_empty() && !last.contains(['*', '?', '[']),
             tokens,
             includes,
         })
     }
 
     fn matches(&self, name: &[char]) -> bool {
-        let is_below = self.is_literal && name.get(self.tokens.len()) == Some(&'/');
-        if is_below {
-            return self.can_begin_with(name);
-        }
+        self.matches_whole(name) || self.matches_folder_of(name)
+    }
+
+    fn matches_folder_of(&self, name: &[char]) -> bool {
+        let mut folders = (0..name.len())
+            .filter(|at| name.get(*at) == Some(&'/'))
+            .filter_map(|at| name.get(..at));
+        self.can_name_folder && folders.any(|folder| self.matches_whole(folder))
+    }
+
+    fn matches_whole(&self, name: &[char]) -> bool {
         let mut token = 0;
         let mut at = 0;
         // After a mismatch, the last star takes one more character.
@@ -172,8 +180,8 @@ impl NameFilter {
             if rule.includes {
                 rule.can_begin_with(&prefix)
             } else {
-                (rule.is_literal || rule.tokens.last() == Some(&Token::Star))
-                    && rule.matches(&prefix)
+                rule.matches_folder_of(&prefix)
+                    || (rule.tokens.last() == Some(&Token::Star) && rule.matches_whole(&prefix))
             }
         };
         self.0
@@ -204,6 +212,8 @@ mod tests {
             ("-a[b", "ab", "a[b"),
             ("-./logs/", "a/logs/b", "logs/a/b"),
             ("-.git", ".github/a", ".git/config"),
+            ("-*/.git", "app/.github/a", "src/app/.git/config"),
+            ("-*.tmp", "a.tmp/b", "a/b.tmp"),
             ("-* +a/b", "a/b/c", "a/bc"),
         ] {
             assert!(filter(rules).includes(included), "{rules}");
