@@ -1,7 +1,6 @@
 //! Remembers which files had the content of which ETags, so that the next run need not read them.
 //!
-//! The record is a sequence of hashes. A lost, shortened or damaged one only makes the next run compare again. A second record
-//! has the mount points within the folder, by which the next run recognises a missing disk.
+//! The record is a sequence of hashes. A lost, shortened or damaged one only makes the next run compare again.
 
 use std::collections::BTreeSet;
 use std::fs::{DirBuilder, File, Metadata};
@@ -63,10 +62,6 @@ impl EqualFile {
     }
 }
 
-fn mount_point_hash(folder: &str) -> [u8; 32] {
-    Sha256::of(format!("mount point {folder}"))
-}
-
 /// The record of one folder and one prefix.
 pub(crate) struct EqualFiles {
     path: Option<PathBuf>,
@@ -118,14 +113,6 @@ impl EqualFiles {
         if file.settled_millis <= self.began_millis && (self.contains(file) || !is_in_memory()) {
             lock(&self.current).insert(file.hash);
         }
-    }
-
-    pub(crate) fn had_mount_point(&self, folder: &str) -> bool {
-        self.earlier.contains(&mount_point_hash(folder))
-    }
-
-    pub(crate) fn insert_mount_point(&self, folder: &str) {
-        lock(&self.current).insert(mount_point_hash(folder));
     }
 
     pub(crate) fn save(&self) -> std::io::Result<()> {

@@ -26,6 +26,7 @@ mod folder;
 mod forecast;
 mod head;
 mod listing;
+mod mount_points;
 mod plain;
 mod progress;
 mod removal;

@@ -6,6 +6,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
+
 use crate::files::{self, about};
 use crate::{NameFilter, Result, TransferRun};
 
@@ -37,10 +39,16 @@ impl FileIdentity {
 #[derive(Default)]
 pub(crate) struct LocalTree {
     pub(crate) sizes: BTreeMap<String, u64>,
-    /// The folders that are on another file system than their parents. The empty name is that of the folder itself.
+    /// The folders that are mounted, or on another file system than their parents. The empty name is that of the folder itself.
     pub(crate) mount_points: BTreeSet<String>,
     /// Links that were not followed, and the partial files of downloads.
     skipped: BTreeSet<String>,
+}
+
+/// Also recognises a bind mount, which can have the device of its parent.
+fn is_mount_root(path: &Path) -> bool {
+    let found = statx(CWD, path, AtFlags::empty(), StatxFlags::empty());
+    found.is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
 /// Returns the names of the folders on the way to a name.
@@ -64,11 +72,8 @@ impl LocalTree {
             above: vec![top],
             tree: Self::default(),
         };
-        if root
-            .join("..")
-            .metadata()
-            .is_ok_and(|parent| parent.dev() != top.device)
-        {
+        let parent = root.join("..").metadata();
+        if parent.is_ok_and(|parent| parent.dev() != top.device) || is_mount_root(root) {
             walk.tree.mount_points.insert(String::new());
         }
         walk.folder(root, "").map_err(about(root))?;
@@ -161,6 +166,7 @@ impl Walk<'_> {
                 .above
                 .last()
                 .is_some_and(|parent| parent.device != found.dev())
+                || is_mount_root(&path)
             {
                 self.tree.mount_points.insert(name.clone());
             }

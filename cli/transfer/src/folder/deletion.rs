@@ -5,8 +5,8 @@ use std::fmt::Display;
 use std::os::unix::fs::MetadataExt as _;
 
 use super::{FolderCopy, marks_folder};
-use crate::equal_files::EqualFiles;
 use crate::files::{self, about};
+use crate::mount_points::MountPoints;
 use crate::removal::DeletionTarget;
 use crate::walk::{FileIdentity, LinkRule, LocalTree, folders_of};
 use crate::{Result, TransferError};
@@ -81,34 +81,33 @@ impl FolderCopy<'_> {
         if !has_user_files(tree.sizes.keys()) {
             self.check_empty_source(self.root.display(), surplus.len())?;
         }
-        let mounts = EqualFiles::load(self.options.mount_cache.as_deref(), self.root, &self.prefix);
-        for folder in &tree.mount_points {
-            mounts.insert_mount_point(folder);
-        }
-        let folders: BTreeSet<&str> = self
-            .objects
-            .keys()
-            .flat_map(|name| folders_of(name))
+        let Some(cache) = &self.options.mount_cache else {
+            return Ok(());
+        };
+        let mounts = MountPoints::load(cache, self.root, &self.prefix);
+        let deleted = surplus
+            .iter()
+            .filter_map(|target| target.object.key.strip_prefix(&self.prefix.key));
+        let mut unmounted: BTreeSet<&str> = deleted
+            .flat_map(|name| folders_of(name).chain([""]))
             .collect();
-        let unmounted = folders.into_iter().chain([""]).filter(|folder| {
-            !tree.mount_points.contains(*folder) && mounts.had_mount_point(folder)
-        });
-        for folder in unmounted {
-            let prefix = self.prefix.joined(folder).as_folder();
-            if surplus
-                .iter()
-                .any(|target| target.object.key.starts_with(&prefix.key))
-            {
-                let why = "an earlier run found a file system mounted here, which is missing now";
-                self.require_max_delete(self.root.join(folder).display(), why, surplus.len())?;
-            } else {
-                // A run without --delete must not make the next run forget the disk.
-                mounts.insert_mount_point(folder);
-            }
+        unmounted.retain(|folder| !tree.mount_points.contains(*folder) && mounts.contains(folder));
+        if let Some(folder) = unmounted.first() {
+            let why = "an earlier run found a file system mounted here, which is missing now";
+            self.require_max_delete(self.root.join(folder).display(), why, surplus.len())?;
+        }
+        if self.run.is_dry {
+            return Ok(());
         }
         // This comes before the transfers, because a killed run has uploaded files of the disks too.
-        if !self.run.is_dry
-            && let Err(error) = mounts.save()
+        let remembered = tree
+            .mount_points
+            .iter()
+            .try_for_each(|folder| mounts.remember(folder));
+        let forgotten = unmounted
+            .iter()
+            .try_for_each(|folder| mounts.forget(folder));
+        if let Err(error) = remembered.and(forgotten)
             && self.options.deletes
         {
             let text = format!(
