@@ -109,10 +109,10 @@ pub(crate) fn report_ignored() {
         let remedy = if text::is_blank(&value) {
             None
         } else if name.starts_with("CAIRN_") {
-            remedy_if_ignored(&name, &known)
+            remedy_if_ignored(&name, &known).or_else(|| remedy_for_spelling(&name, &known))
         } else {
             let of_minio = minio::remedy_if_ignored(&name, &value).map(str::to_owned);
-            of_minio.or_else(|| remedy_for_prefix(&name, &known))
+            of_minio.or_else(|| remedy_for_spelling(&name, &known))
         };
         faults.extend(remedy.map(|remedy| {
             Fault {
@@ -155,14 +155,24 @@ fn is_protective(name: &str) -> bool {
 }
 
 /// Returns what the operator can do, if `name` is a protective setting in lower case, or with a typo in its prefix.
-fn remedy_for_prefix(name: &str, known: &LazyCell<BTreeSet<String>>) -> Option<String> {
+fn remedy_for_spelling(name: &str, known: &LazyCell<BTreeSet<String>>) -> Option<String> {
     let upper = name.to_ascii_uppercase();
     let (prefix, rest) = upper.split_once('_')?;
     let meant = format!("CAIRN_{rest}");
     let is_meant = strsim::damerau_levenshtein(prefix, "CAIRN") <= 1
+        && meant != name
         && is_protective(&meant)
         && known.contains(&meant);
-    is_meant.then(|| format!("Rename the variable to {meant}"))
+    is_meant.then(|| renaming_to(&meant))
+}
+
+fn renaming_to(meant: &str) -> String {
+    let caution = if meant.contains("MASTER_KEY") {
+        ". An existing store keeps its master key, so the variable must then have a copy of that key"
+    } else {
+        ""
+    };
+    format!("Rename the variable to {meant}{caution}")
 }
 
 /// Returns what the operator can do, if `name` is a mistake for a protective setting.
@@ -176,7 +186,7 @@ fn remedy_if_ignored(name: &str, known: &BTreeSet<String>) -> Option<String> {
     }
     // The nearest name of an unrelated setting is no remedy.
     Some(match meant.filter(|meant| is_protective(meant)) {
-        Some(meant) => format!("Rename the variable to {meant}"),
+        Some(meant) => renaming_to(meant),
         None => {
             "Remove the variable, and look up the setting with `cairn server --help`".to_owned()
         }
@@ -253,11 +263,13 @@ mod tests {
         for (name, is_reported) in [
             ("cairn_encrypt", true),
             ("CARIN_ENCRYPT", true),
+            ("CAIRN_encrypt", true),
+            ("CAIRN_ENCRYPT", false),
             ("RESTIC_ENCRYPT", false),
             ("cairn_memory", false),
         ] {
             assert_eq!(
-                remedy_for_prefix(name, &lazy).is_some(),
+                remedy_for_spelling(name, &lazy).is_some(),
                 is_reported,
                 "{name}"
             );
