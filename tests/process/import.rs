@@ -13,7 +13,7 @@ use cairn_tests::s3::{
     completion, list_all, make_bucket, must_put, send_when_available, upload_id,
 };
 use cairn_tests::server::{Server, Site};
-use cairn_tests::tools::{must_fail, must_run};
+use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 
 use self::folder_store::{FolderStore, Objects};
 
@@ -524,6 +524,8 @@ fn an_object_whose_time_has_gone_back_in_the_old_store_differs_and_is_imported_a
     let compared = import(&server, &source, &["--compare"]).output();
     let compared = compared.expect("the command starts");
     assert_eq!(compared.status.code(), Some(1), "{compared:?}");
+    let planned = must_run_and_say(&mut import(&server, &source, &["--delete", "--dry-run"]));
+    assert!(planned.contains(", 1 to delete,"), "{planned}");
     must_run(&mut import(&server, &source, &["--delete", "--yes"]));
     assert_eq!(object(&server.client, "served").1, b"the release");
     must_run(&mut import(&server, &source, &["--compare"]));

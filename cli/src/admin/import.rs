@@ -1,5 +1,6 @@
 //! `cairn admin import`.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use cairn_api::caller::Caller;
@@ -83,14 +84,16 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         listed,
         earlier,
     };
-    if args.scope.delete {
-        importer.delete_withdrawn()?;
-    }
+    let deletions = if args.scope.delete {
+        importer.delete_withdrawn()?
+    } else {
+        BTreeMap::new()
+    };
     if args.dry_run {
         omissions::lines(&importer.listed.omissions)
             .into_iter()
             .for_each(console::notice);
-        return importer.dry_run();
+        return importer.dry_run(&deletions);
     }
     let outcome = copy(&importer);
     importer.listed.advice.iter().for_each(console::notice);
@@ -159,9 +162,10 @@ impl Importer<'_> {
         }
     }
 
-    /// Lists the imported objects that the source no longer has, and deletes them after a confirmation.
-    fn delete_withdrawn(&self) -> Result<(), Fatal> {
-        let (mut affected, mut count) = (Vec::new(), 0);
+    /// Lists the imported objects that the source no longer has, and deletes them after a confirmation. Returns their number
+    /// for each affected bucket.
+    fn delete_withdrawn(&self) -> Result<BTreeMap<&str, u64>, Fatal> {
+        let mut affected = BTreeMap::new();
         for bucket in &self.listed.buckets {
             self.print_heading(bucket);
             let totals = match jobs::list_changes(
@@ -174,15 +178,15 @@ impl Importer<'_> {
                 totals => totals?,
             };
             if totals.deleted + totals.failed > 0 {
-                affected.push(bucket);
+                affected.insert(bucket.as_str(), totals.deleted);
             }
-            count += totals.deleted;
         }
+        let count: u64 = affected.values().sum();
         console::notice(format_args!(
             "{count} imported objects or versions to delete, because the source no longer has them"
         ));
         if self.args.dry_run || affected.is_empty() {
-            return Ok(());
+            return Ok(affected);
         }
         if !self.args.yes && console::agrees("Delete them in Cairn?") != Some(true) {
             return Err(Fatal::new(
@@ -190,11 +194,11 @@ impl Importer<'_> {
                 "nothing was changed. Confirm the deletion on a terminal, or add --yes",
             ));
         }
-        for bucket in affected {
+        for bucket in affected.keys() {
             let job = self.submit(DELETION, bucket, MissingKeys::Skip.name())?;
             jobs::follow(self.client, &job.name)?;
         }
-        Ok(())
+        Ok(affected)
     }
 
     fn print_heading(&self, bucket: &str) {
@@ -276,13 +280,17 @@ impl Importer<'_> {
     }
 
     /// Prints the name of each bucket, and then what its import would do.
-    fn dry_run(&self) -> Result<(), Fatal> {
+    fn dry_run(&self, deletions: &BTreeMap<&str, u64>) -> Result<(), Fatal> {
         let mut outcome = Ok(());
         for bucket in &self.listed.buckets {
             let to = self.destination(bucket);
             self.print_heading(bucket);
             let job = self.job("import", bucket, MissingKeys::Skip.name());
-            if let Err(error) = jobs::dry_run(self.client, job) {
+            let summarized = jobs::list_changes(self.client, job).and_then(|mut totals| {
+                totals.deleted += deletions.get(bucket.as_str()).unwrap_or(&0);
+                jobs::summarize_changes(totals)
+            });
+            if let Err(error) = summarized {
                 // Only the last error ends the command.
                 if let Err(earlier) = std::mem::replace(&mut outcome, Err(Fatal::new(to, error))) {
                     console::error(&earlier);

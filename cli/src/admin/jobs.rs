@@ -11,7 +11,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 pub(crate) use self::dry_run::dry_run;
-pub(super) use self::dry_run::list_changes;
+pub(super) use self::dry_run::{list_changes, summarize_changes};
 use self::text::Reader;
 pub(crate) use self::text::progress;
 pub(crate) use self::waiting::{poll, wait};

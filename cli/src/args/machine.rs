@@ -110,8 +110,8 @@ fn zone(text: &str) -> Result<String, String> {
 #[derive(Debug, Parser)]
 pub(crate) struct FastDirArgs {
     /// Directory on an SSD for the metadata, which is moved there at startup. With one SSD, copies of the log stay in the
-    /// data directories. Name two or three SSDs, separated by commas or by repeating the option, to keep the log only on
-    /// them. The setting persists across restarts; `off` moves the metadata back
+    /// data directories. Name two or three SSDs, as absolute paths with commas or by repeating the option, to keep the log only
+    /// on them. The setting persists across restarts; `off` moves the metadata back
     #[arg(long, value_name = "DIR", env = "CAIRN_METADATA_DIR", value_parser = setting::path())]
     metadata_dir: Vec<PathBuf>,
     /// Number of copies of the metadata log with --metadata-dir, from 1 to 3. Data directories hold the copies for which

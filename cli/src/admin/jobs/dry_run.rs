@@ -11,7 +11,11 @@ use crate::console::{self, printable};
 /// # Errors
 /// The server would refuse the job, or the job would fail for some objects.
 pub(crate) fn dry_run(client: &Client, job: NewJob) -> Result<(), Fatal> {
-    let totals = list_changes(client, job)?;
+    summarize_changes(list_changes(client, job)?)
+}
+
+/// Prints the last line of a dry run.
+pub(in crate::admin) fn summarize_changes(totals: PlannedTotals) -> Result<(), Fatal> {
     console::notice(format_args!("nothing was changed; {}", summary(totals)));
     match totals.failed {
         0 => Ok(()),

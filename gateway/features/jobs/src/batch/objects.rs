@@ -194,7 +194,7 @@ impl Objects {
         };
         Err(invalid(format!(
             "only one of the prefixes {prefix:?} and {new_prefix:?} is a folder, so nothing was changed. Write \"{unfinished}/\" \
-             for the folder. To replace the one text with the other, add --plain-prefix (\"plain_prefix\": true in the JSON API)."
+             for the folder, or the whole new key for a single object. To replace the one text with the other, add --plain-prefix (\"plain_prefix\": true in the JSON API)."
         )))
     }
 
