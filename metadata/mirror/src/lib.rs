@@ -61,9 +61,7 @@ pub enum MirrorError {
     #[error("the metadata here is an old copy: the disks with the newest metadata are missing")]
     Missing,
     /// Two disks were used without each other, and both have changed.
-    #[error(
-        "the metadata on disk {0} and disk {1} of those that were named was changed on each without the other. Choose whose changes to drop, and move the folder `metadata` out of that disk and of each disk that ran with it"
-    )]
+    #[error("the metadata on disk {0} and disk {1} was changed on each without the other")]
     Diverged(usize, usize),
     /// A disk that has come back is not overwritten, because it may have changes that the running copies lack.
     #[error("its metadata was changed without the copies that are in use")]
@@ -144,15 +142,30 @@ pub fn complete_copies(
     superblock::complete(&read_superblocks(disks, folders)?.0)
 }
 
-/// Whether these disks have a complete copy, but at most half of the copies that the newest superblock names. The other
-/// disks may then have been used without them. Nothing is written.
+/// How many of the copies that the newest superblock names are on some disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PresentCopies {
+    /// At most half, so other disks can have a majority.
+    Minority,
+    /// More than half, but not all.
+    Majority,
+    /// No other disk has a complete copy.
+    All,
+}
+
+/// Counts the complete copies on these disks. Returns `None` if there is none. Nothing is written.
 #[must_use]
-pub fn lacks_majority(disks: &[Arc<dyn Disk>], folders: &Folders) -> bool {
-    let Ok((found, _)) = read_superblocks(disks, folders) else {
-        return false;
-    };
-    let present = superblock::complete(&found).map_or(0, |complete| complete.len());
-    present > 0 && 2 * present <= Superblock::newest(&found).complete.len()
+pub fn present_copies(disks: &[Arc<dyn Disk>], folders: &Folders) -> Option<PresentCopies> {
+    let (found, _) = read_superblocks(disks, folders).ok()?;
+    let present = superblock::complete(&found).ok()?.len();
+    let named = Superblock::newest(&found).complete.len();
+    (present > 0).then_some(if present >= named {
+        PresentCopies::All
+    } else if 2 * present > named {
+        PresentCopies::Majority
+    } else {
+        PresentCopies::Minority
+    })
 }
 
 /// Whether both disks have a complete copy, and have seen the same last change of the mirror. Nothing is written.

@@ -265,8 +265,17 @@ impl FoundCopies {
             |dir: &&PathBuf| metadata_files::has_log(&fast_dirs::sole_metadata_dirs(dir), settings);
         let old = data.iter().find(has_log);
         match (&error, old.or_else(|| data.iter().find(is_on_ssds))) {
-            (MirrorError::Diverged(..), _) => {
-                Fatal::new(format!("metadata in {:?}", self.dirs), error)
+            (MirrorError::Diverged(one, other), _) => {
+                let name = |number: usize| {
+                    let dir = self.dirs.get(number.saturating_sub(1));
+                    shell_word(dir.map_or(Path::new("DIR"), PathBuf::as_path))
+                };
+                let why = format!(
+                    "{} and {} were each changed without the other, and only one history can be kept. Run `cairn restore DIR` with a data directory that was in use when the wanted changes were made. That drops the other changes",
+                    name(*one),
+                    name(*other)
+                );
+                Fatal::new("metadata", why)
             }
             (MirrorError::Missing, Some(dir)) => Fatal::new(
                 "metadata",

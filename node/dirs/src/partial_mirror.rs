@@ -1,15 +1,16 @@
 //! Asks for a confirmation before a start continues without half of its disks.
 //!
 //! Disks cannot know whether the other disks have run without them. If each half started alone, the second start would serve
-//! overwritten objects and revoked keys, and one of the two histories would have to be dropped. Only one half can have most
-//! copies of the metadata, so that half needs no confirmation. Once disks have run alone, their superblocks name no other copy.
+//! overwritten objects and revoked keys, and one of the two histories would have to be dropped. The rule in `may_start` never
+//! admits two separate sets of disks. Once disks have run alone, their superblocks name no other copy.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cairn_host::{Fatal, files};
-use cairn_metadata::mirror;
+use cairn_metadata::mirror::{self, PresentCopies};
 use cairn_metadata::raft::RaftSettings;
 use cairn_world::Disk;
 use cairn_world::real::RealDisk;
@@ -54,16 +55,19 @@ pub fn check(
         dir.join(marker).exists()
     });
     // `cairn doctor` may be given one directory of a running server.
-    if is_confirmed || data_dirs::is_in_use(first) || !lacks_majority(&used) {
+    if is_confirmed || data_dirs::is_in_use(first) {
         return Ok(());
     }
+    let Some(copies) = present_copies(&used).filter(|copies| *copies != PresentCopies::All) else {
+        return Ok(());
+    };
     let present: Vec<&Path> = used.iter().map(PathBuf::as_path).collect();
     let missing = survey.directories.missing(&present).len();
     let has_ssds =
         matches!(fast.metadata, FastDirChoice::At(_)) || fast_dirs::were_ever_chosen(first);
     // Without SSDs, a copy that the only directory lacks was on another data disk, even if no list names that disk.
-    let is_lone_disk = used.len() == 1 && !has_ssds;
-    if missing < used.len() && !is_lone_disk {
+    let missing = missing.max(usize::from(used.len() == 1 && !has_ssds));
+    if may_start(used.len(), missing, copies) {
         return Ok(());
     }
     let why = format!(
@@ -73,7 +77,16 @@ pub fn check(
     Err(Fatal::new(first.display(), why))
 }
 
-fn lacks_majority(dirs: &[PathBuf]) -> bool {
+/// Most data directories may always start. Any other set needs all copies of the metadata, or as exactly one half, most copies.
+fn may_start(present: usize, missing: usize, copies: PresentCopies) -> bool {
+    match present.cmp(&missing) {
+        Ordering::Greater => true,
+        Ordering::Equal => copies >= PresentCopies::Majority,
+        Ordering::Less => copies == PresentCopies::All,
+    }
+}
+
+fn present_copies(dirs: &[PathBuf]) -> Option<PresentCopies> {
     let mut places = BTreeSet::from_iter(
         dirs.iter()
             .flat_map(|dir| fast_dirs::noted_metadata_dirs(dir)),
@@ -84,7 +97,7 @@ fn lacks_majority(dirs: &[PathBuf]) -> bool {
     let opened = folders.filter(|folder| folder.is_dir()).map(RealDisk::open);
     let disks: Vec<Arc<dyn Disk>> = opened.flatten().map(|disk| Arc::new(disk) as _).collect();
     let folders = metadata_files::folders(&RaftSettings::new([0; 16], 0));
-    mirror::lacks_majority(&disks, &folders)
+    mirror::present_copies(&disks, &folders)
 }
 
 /// Removes the confirmation once the metadata is open, so that it does not count for a later failure.
@@ -93,4 +106,30 @@ pub fn use_up_confirmation(dirs: &[PathBuf]) {
         // The file rarely exists.
         let _ = std::fs::remove_file(dir.join(CONFIRMATION));
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_separate_sets_of_disks_never_both_start() {
+        let starts = |present: usize, missing: usize, copies: usize, named: usize| {
+            let share = match copies {
+                0 => return false,
+                _ if copies == named => PresentCopies::All,
+                _ if 2 * copies > named => PresentCopies::Majority,
+                _ => PresentCopies::Minority,
+            };
+            may_start(present, missing, share)
+        };
+        for (one, other) in (1..=6).flat_map(|one| (1..=6).map(move |other| (one, other))) {
+            for (copies, named) in [(1, 2), (2, 2), (1, 3), (2, 3), (3, 3)] {
+                let both =
+                    starts(one, other, copies, named) && starts(other, one, named - copies, named);
+                assert!(!both, "{one} and {other} disks, {copies} of {named} copies");
+            }
+        }
+        assert!(starts(4, 2, 1, 3), "4+2 survives the loss of any two disks");
+    }
 }
