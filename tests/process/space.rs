@@ -420,7 +420,7 @@ fn three_directories_on_one_disk_can_fill_the_free_space_and_leave_the_reserve()
 #[ignore = "long: fills 600 MiB; the_advice_finds_the_files_of_another_program checks the sizes of a disk"]
 fn the_advice_lowers_a_large_reserve() {
     on_disk(600, |disk, mut site| {
-        std::fs::write(disk.path().join("other-program"), vec![1; 120 << 20]).unwrap();
+        std::fs::write(disk.path().join("other-program"), vec![1; 150 << 20]).unwrap();
         site.arguments = vec!["--keep-free".to_owned(), "50".to_owned()];
         let mut store = Store::start(&site);
         store.make_bucket(Holder::Current);

@@ -248,8 +248,8 @@ fn contents_in(template: &Template, segment: &StoredFile, range: &Range<usize>) 
 /// Every choice of as many directories as the status says may be lost.
 fn lost_directories(template: &Template) -> Vec<Case> {
     let directories = &template.site.directories;
-    let harm = if directories.len() == template.survived_losses as usize + 1 {
-        Harm::AllButOneDirectory
+    let harm = if directories.len() <= 2 * template.survived_losses as usize {
+        Harm::HalfOfDirectories
     } else {
         Harm::Directories
     };

@@ -21,8 +21,8 @@ pub(super) enum Harm {
     Redundant,
     /// As many directories as the store survives.
     Directories,
-    /// The same, but only one directory is left, so that the start needs a confirmation.
-    AllButOneDirectory,
+    /// The same, but at most half of the directories are left, so that the start may need a confirmation.
+    HalfOfDirectories,
     EveryMasterKey,
     /// The only copy of these contents.
     Segment(Vec<Piece>),
@@ -51,7 +51,7 @@ pub(super) enum Harm {
 impl Harm {
     fn may_need_command(&self) -> bool {
         match self {
-            Self::Metadata | Self::OtherFile | Self::AllButOneDirectory => true,
+            Self::Metadata | Self::OtherFile | Self::HalfOfDirectories => true,
             Self::MixedShards { .. } | Self::Mixture { .. } => true,
             Self::OlderShards { .. } | Self::OlderCopy { .. } => false,
             Self::None | Self::Redundant | Self::Directories => false,
@@ -70,14 +70,14 @@ impl Harm {
                 matches!(item.latest(), State::Content(piece) if contents.contains(&piece))
             }
             Self::None | Self::Redundant | Self::Directories => false,
-            Self::EveryMasterKey | Self::OtherFile | Self::AllButOneDirectory => false,
+            Self::EveryMasterKey | Self::OtherFile | Self::HalfOfDirectories => false,
         }
     }
 
     /// The length of an object that the store must accept afterwards. Shards need k + 1 disks, so a store that has lost m
     /// directories accepts only objects that fit into the metadata.
     pub(super) fn length_of_new_object(&self) -> usize {
-        if matches!(self, Self::Directories | Self::AllButOneDirectory) {
+        if matches!(self, Self::Directories | Self::HalfOfDirectories) {
             1_000
         } else {
             70_000
