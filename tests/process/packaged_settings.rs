@@ -36,7 +36,9 @@ fn every_variable_exists() {
         let names: Vec<_> = names.filter(|name| name.starts_with("CAIRN_")).collect();
         assert!(names.len() > 4, "{names:?}");
         for name in names {
-            let is_known = help.contains(&format!("[env: {name}="));
+            let is_known = ["=", "]"]
+                .iter()
+                .any(|end| help.contains(&format!("[env: {name}{end}")));
             assert!(
                 is_known || WITHOUT_OPTION.contains(&name),
                 "{command}: {name}"

@@ -102,6 +102,7 @@ fn a_stored_recoding_goes_on() {
     server.stop();
 
     use_directories(&mut site, &["c", "d"]);
+    site.confirm_start_on(0);
     let server = site.start();
     must_be_there(&server);
     for (path, byte) in COLD {
