@@ -139,7 +139,8 @@ fn released_sites_with_backlogs_are_upgraded_and_then_keep_the_order_of_changes(
         },
     );
     east.kill_nine();
-    send(survivor, &Call::new("DELETE", "v1/sites/east"), 200);
+    let removal = Call::new("DELETE", "v1/sites/east").query("force", "true");
+    send(survivor, &removal, 200);
     assert!(indexed_pack(survivor, "east") >= 3);
     west.stop();
 }
