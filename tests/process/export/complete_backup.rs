@@ -193,6 +193,17 @@ fn a_recovery_refuses_a_recreated_bucket_without_the_deny_statements() {
     make_bucket(client, "files");
     let refused = must_fail(run(&["recover"]).arg("s3://files"));
     assert!(refused.contains("had Deny statements"), "{refused}");
+    let unrelated = r#"{"Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteBucket",
+        "Resource": "arn:aws:s3:::files"}]}"#;
+    let call = Call::new("PUT", "files")
+        .query("policy", "")
+        .body(unrelated);
+    send(client, call, &[]);
+    assert!(must_fail(run(&["recover"]).arg("s3://files")).contains("had Deny statements"));
+    // The bucket that the first recovery creates has the statements that the second one needs.
+    for _ in 0..2 {
+        must_run(run(&["recover", "--to", "copy"]).arg("s3://files"));
+    }
     deny_reads();
     must_run(run(&["recover"]).arg("s3://files"));
     let recovered = send(client, Call::new("GET", "files/key"), &[]);

@@ -7,6 +7,7 @@ use cairn_objects::settings::{BucketPolicy, Kind, PublicAccessBlock, Setting};
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::{Place, Policy, denials_for};
 use cairn_wire::metadata as wire;
+use serde_json::{Map, Value};
 
 use crate::Service;
 use crate::settings::{BucketSettings, parse, to_row};
@@ -77,17 +78,31 @@ impl SourceBucket<'_> {
     }
 }
 
-/// Returns whether the policy of a bucket has a Deny statement.
-fn has_denials(name: &str, settings: &BucketSettings) -> bool {
+/// Returns the Deny statements of the bucket `from` as they apply to the bucket `to`, in a form that can be compared. Returns
+/// `None` if they cannot be renamed.
+fn denials(settings: &BucketSettings, from: &str, to: &str) -> Option<Vec<Map<String, Value>>> {
     let Some(Setting::BucketPolicy(policy)) = settings.get(Kind::BucketPolicy) else {
-        return false;
+        return Some(Vec::new());
     };
-    !matches!(denials_for(&policy.text, name, name), Ok(None))
+    let Some(text) = denials_for(&policy.text, from, to).ok()? else {
+        return Some(Vec::new());
+    };
+    let mut policy: Map<String, Value> = serde_json::from_str(&text).ok()?;
+    let mut statements: Vec<Map<String, Value>> =
+        serde_json::from_value(policy.remove("Statement")?).ok()?;
+    for statement in &mut statements {
+        statement.remove("Sid");
+        // A policy may have a single value in place of a list.
+        for value in statement.values_mut().filter(|value| !value.is_array()) {
+            *value = Value::Array(vec![value.take()]);
+        }
+    }
+    Some(statements)
 }
 
 impl Service {
     /// Refuses to recover the objects of `original`, a bucket in a backup with these `settings`, into another existing bucket
-    /// without Deny statements, if the original had some. A start can have created that bucket again under the old name.
+    /// that lacks a Deny statement of the original. A start can have created that bucket again under the old name.
     ///
     /// # Errors
     /// `InvalidRequest`, `ServiceUnavailable`.
@@ -104,11 +119,13 @@ impl Service {
         }
         let (from, to) = (&original.name, &existing.name);
         let (old, new) = (parse(from, settings)?, self.settings(existing).await?);
-        if !has_denials(from, &old) || has_denials(to, &new) {
+        let present = denials(&new, to, to).unwrap_or_default();
+        let wanted = denials(&old, from, to);
+        if wanted.is_some_and(|wanted| wanted.iter().all(|one| present.contains(one))) {
             return Ok(());
         }
         let message = format!(
-            "The policy of {from} had Deny statements, but the existing bucket {to} has none, so nothing was recovered. Name a bucket that does not exist with --to, which gets these statements. Otherwise delete {to} if it is empty, or give it a policy with Deny statements."
+            "The policy of {from} had Deny statements that the existing bucket {to} lacks, so nothing was recovered. Name a bucket that does not exist with --to, which gets these statements. Otherwise delete {to} if it is empty, or add the same statements to its policy."
         );
         Err(S3Error::because(Code::InvalidRequest, message))
     }
