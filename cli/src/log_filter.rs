@@ -61,56 +61,14 @@ fn is_known(word: &str) -> bool {
         || LIBRARIES.contains(&module)
 }
 
-/// Former names of modules, and the names that their code has now. A filter for a former name applies to that code too.
-const MOVED: [(&str, &str); 14] = [
-    ("cairn_gateway", "cairn_data"),
-    ("cairn_gateway", "cairn_service"),
-    ("cairn_gateway::gateway", "cairn_gateway::background"),
-    ("cairn_gateway::gateway", "cairn_gateway::metrics::watch"),
-    ("cairn_metadata", "cairn_state"),
-    ("cairn_node", "cairn_declarations"),
-    ("cairn_node", "cairn_dirs"),
-    ("cairn_node", "cairn_host"),
-    ("cairn_node::data_dirs", "cairn_dirs::metadata_files"),
-    ("cairn_node::dir_probe", "cairn_dirs::hung_dirs"),
-    ("cairn_node::from_minio", "cairn_node::takeover"),
-    ("cairn_node::member", "cairn_membership"),
-    (
-        "cairn_node::member::node_dir",
-        "cairn_dirs::identity::node_dir",
-    ),
-    ("cairn_node::recovery", "cairn_recovery"),
-];
-
-/// The directives that select the moved code which `directive` has selected under its former name.
-fn for_moved_code(directive: &str) -> impl Iterator<Item = String> {
-    let (target, rest) = directive.split_at(target_of(directive).len());
-    MOVED.into_iter().filter_map(move |(former, present)| {
-        // A target is a prefix, and `cairn` selects all crates anyway.
-        let is_above = former.starts_with(target) && !present.starts_with(target);
-        let below = target.strip_prefix(former).or(is_above.then_some(""))?;
-        Some(format!("{present}{below}{rest}"))
-    })
-}
-
-fn target_of(directive: &str) -> &str {
-    directive.split(['=', '[']).next().unwrap_or_default()
-}
-
-/// Completes a filter: former names select moved modules, and some libraries log less.
+/// Completes a filter, so that some libraries log less.
 fn directives(wanted: &str) -> String {
     // The parser refuses blanks. Only a filter for spans, in brackets, can contain a meaningful one.
-    let wanted = &if wanted.contains('[') {
-        wanted.to_owned()
+    if wanted.contains('[') {
+        with_quiet_libraries(wanted)
     } else {
-        wanted.split_whitespace().collect()
-    };
-    // Of two directives for one target the later one counts, so the more specific ones and the operator's own come last.
-    let mut given: Vec<&str> = wanted.split(',').collect();
-    given.sort_by_key(|directive| target_of(directive).len());
-    let mut all: Vec<String> = given.into_iter().flat_map(for_moved_code).collect();
-    all.push(wanted.clone());
-    with_quiet_libraries(&all.join(","))
+        with_quiet_libraries(&wanted.split_whitespace().collect::<String>())
+    }
 }
 
 /// Libraries with their own filter: openraft logs its whole state at `info`, and lapin every message that a broker
@@ -163,56 +121,6 @@ mod tests {
         ] {
             let refused = read(unknown).unwrap_err().to_string();
             assert!(refused.contains("the levels are"), "{refused}");
-        }
-    }
-
-    /// Whether the filter lets a debug line of a module through.
-    macro_rules! selects {
-        ($filter:expr, $module:literal) => {{
-            let subscriber = tracing_subscriber::fmt().with_env_filter(read($filter).unwrap());
-            tracing::subscriber::with_default(subscriber.finish(), || {
-                tracing::enabled!(target: $module, tracing::Level::DEBUG)
-            })
-        }};
-    }
-
-    #[test]
-    fn former_names_select_moved_modules() {
-        for (filter, selected) in [
-            ("cairn_node=debug", "budget peers node_dir restore iam"),
-            ("cairn_node", "budget peers node_dir restore iam"),
-            ("cairn=debug", "budget peers node_dir restore data iam"),
-            ("info, cairn_node::budget = debug", "budget"),
-            ("cairn_node::member=debug", "peers node_dir"),
-            ("cairn_node::member::peers=debug", "peers"),
-            ("cairn_node::member::links=debug", ""),
-            (
-                "cairn_node::member=warn,cairn_node=debug",
-                "budget restore iam",
-            ),
-            (
-                "debug,cairn_node::recovery=off",
-                "budget peers node_dir data iam",
-            ),
-            ("cairn_node::from_minio::iam=debug", "iam"),
-            ("cairn_gateway=debug", "data"),
-            ("cairn_data=warn,cairn_gateway=debug", ""),
-            ("cairn_gateway[request{a=1}]=debug", ""),
-        ] {
-            let modules = [
-                ("budget", selects!(filter, "cairn_dirs::budget")),
-                ("peers", selects!(filter, "cairn_membership::peers")),
-                (
-                    "node_dir",
-                    selects!(filter, "cairn_dirs::identity::node_dir"),
-                ),
-                ("restore", selects!(filter, "cairn_recovery::restore")),
-                ("data", selects!(filter, "cairn_data::writer")),
-                ("iam", selects!(filter, "cairn_node::takeover::iam")),
-            ];
-            let found = modules.iter().filter(|(_, is_selected)| *is_selected);
-            let found: Vec<&str> = found.map(|(name, _)| *name).collect();
-            assert_eq!(found.join(" "), selected, "{filter}");
         }
     }
 

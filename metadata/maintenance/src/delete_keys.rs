@@ -12,8 +12,6 @@ use cairn_wire::metadata::entry::Command;
 use super::leader_task::{LeaderTask, StepError};
 use crate::replica::Replica;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::delete_keys";
-
 /// Time between two looks at the keys.
 const EVERY: Duration = Duration::from_secs(60);
 
@@ -35,7 +33,7 @@ impl LeaderTask for DeleteKeys {
         drop(view);
         let found = found.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
         if let Some(id) = found {
-            tracing::info!(target: LOG_TARGET, id, "the scheduled deletion of an encryption key goes on");
+            tracing::info!(id, "the scheduled deletion of an encryption key goes on");
             let change = Some(Change::Delete(true));
             let command = Command::ChangeEncryptionKey(ChangeEncryptionKey {
                 id,

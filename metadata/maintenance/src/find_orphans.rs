@@ -26,8 +26,6 @@ use super::orphans::{self, Suspects};
 use super::pace::AvoidedDisks;
 use crate::replica::Replica;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::find_orphans";
-
 /// The shortest time between two searches, and from a start or the end of a freeze to the first one.
 pub const EVERY: Duration = Duration::from_secs(600);
 /// The longest time between two searches.
@@ -150,7 +148,7 @@ impl FindOrphans {
         let from = check_ledger::next_of(&position).unwrap_or(inventory::FIRST);
         let WalkStep { range, failed } = self.walk.step(from, None, &disks).await?;
         for (disk, error) in failed {
-            tracing::debug!(target: LOG_TARGET, %disk, %error, "the search for orphans goes on without this disk");
+            tracing::debug!(%disk, %error, "the search for orphans goes on without this disk");
             self.silent.avoid_after(disk, clock.monotonic(), &error);
         }
         if !range.surplus.is_empty() {
@@ -213,7 +211,7 @@ impl FindOrphans {
             suspects.insert((chunk, incarnation), others.collect());
         }
         for verdict in orphans::verdicts(&suspects) {
-            tracing::info!(target: LOG_TARGET, writings = verdict.orphans.len(), "judging orphans");
+            tracing::info!(writings = verdict.orphans.len(), "judging orphans");
             self.metadata
                 .propose(0, 0, Command::JudgeOrphans(verdict))
                 .await?;

@@ -18,8 +18,6 @@ use tokio::sync::watch;
 
 use crate::replica::Replica;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::leader_task";
-
 /// Background work that only the metadata leader does.
 #[expect(
     async_fn_in_trait,
@@ -55,7 +53,7 @@ pub trait LeaderTask {
 
     /// Logs the failure of a step. Returns the time to the next one.
     fn failed(&mut self, error: StepError) -> Duration {
-        tracing::warn!(target: LOG_TARGET, %error, "{} failed, it will be tried again", Self::NAME);
+        tracing::warn!(%error, "{} failed, it will be tried again", Self::NAME);
         Self::RETRY
     }
 }

@@ -11,8 +11,6 @@ use cairn_world::Entropy;
 
 use crate::replica::Replica;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::level";
-
 /// How often the log names the process that holds the level back.
 const LOGGED_EVERY: Duration = Duration::from_secs(3_600);
 /// How long a process may take to restart, or to answer for the first time, before the log names it.
@@ -79,11 +77,11 @@ impl Level {
             let reply = metadata.propose(0, 0, command).await?;
             match reply.refusal() {
                 Refusal::None => {
-                    tracing::debug!(target: LOG_TARGET, level, "the feature level has risen")
+                    tracing::debug!(level, "the feature level has risen")
                 }
                 // The next round checks the new session too.
                 refusal => {
-                    tracing::debug!(target: LOG_TARGET, level, ?refusal, "the feature level cannot rise yet")
+                    tracing::debug!(level, ?refusal, "the feature level cannot rise yet")
                 }
             }
         }
@@ -95,7 +93,6 @@ impl Level {
                 None => format!("{member:016x}"),
             };
             tracing::warn!(
-                target: LOG_TARGET,
                 level = self.reached,
                 own,
                 process,

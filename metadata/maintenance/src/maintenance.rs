@@ -36,8 +36,6 @@ use super::pace::{AvoidedDisks, within};
 use super::{DISK_TIMEOUT, backup_holds, garbage, leases, placement};
 use crate::replica::{LeaderClock, Replica, UNEXPECTED_ANSWER};
 
-const LOG_TARGET: &str = "cairn_metadata::planner::maintenance";
-
 /// Rows of each kind that a round asks for without a backlog. Most of them wait for their sessions, and are read again.
 pub const PAGE: u32 = 512;
 /// The same with a backlog. No answer has more.
@@ -105,11 +103,11 @@ impl LeaderTask for Maintenance {
             }
         };
         if let Err(error) = self.place().await {
-            tracing::warn!(target: LOG_TARGET, %error, "the first table could not be placed, it will be tried again");
+            tracing::warn!(%error, "the first table could not be placed, it will be tried again");
             self.note_trouble(format!("the first table could not be placed: {error}"));
         }
         if let Err(error) = self.raise_level().await {
-            tracing::warn!(target: LOG_TARGET, %error, "the feature level could not be raised, it will be tried again");
+            tracing::warn!(%error, "the feature level could not be raised, it will be tried again");
             self.note_trouble(format!("the feature level could not be raised: {error}"));
         }
         Ok(next)
@@ -214,7 +212,7 @@ impl Maintenance {
         if watch.accepts_alone {
             let command = Command::AcceptClock(AcceptClock::default());
             self.metadata.propose(0, 0, command).await?;
-            tracing::info!(target: LOG_TARGET, "the clock is synchronised, so its time is accepted after the pause");
+            tracing::info!("the clock is synchronised, so its time is accepted after the pause");
             return Ok(());
         }
         let status = &watch.status;
@@ -223,7 +221,7 @@ impl Maintenance {
             self.jump_due = Duration::ZERO;
         } else if now >= self.jump_due {
             self.jump_due = now + JUMP_LOGGED_EVERY;
-            tracing::error!(target: LOG_TARGET, "{}", status.notice);
+            tracing::error!("{}", status.notice);
         }
         Ok(())
     }
@@ -253,7 +251,7 @@ impl Maintenance {
         if let Some(table) = table? {
             let command = Command::PlaceTable(table);
             let reply = self.metadata.propose(0, 0, command).await?;
-            tracing::debug!(target: LOG_TARGET, refusal = ?reply.refusal(), "the first partition table is placed");
+            tracing::debug!(refusal = ?reply.refusal(), "the first partition table is placed");
         }
         Ok(())
     }
@@ -261,7 +259,7 @@ impl Maintenance {
     async fn expire_sessions(&self) -> Result<(), MetadataError> {
         let sessions = self.metadata.sessions().await?;
         for target in self.metadata.silent(&sessions) {
-            tracing::info!(target: LOG_TARGET, session = target, "session is silent, expiring it");
+            tracing::info!(session = target, "session is silent, expiring it");
             let command = Command::EndSession(EndSession {
                 target,
                 expired: true,
@@ -348,12 +346,12 @@ impl Maintenance {
                 true
             }
             Some(Err(error)) => {
-                tracing::warn!(target: LOG_TARGET, %disk, %error, "deletes wait for the disk");
+                tracing::warn!(%disk, %error, "deletes wait for the disk");
                 self.note_trouble(format!("deletes wait for disk {disk}: {error}"));
                 false
             }
             None => {
-                tracing::warn!(target: LOG_TARGET, %disk, "deletes wait for the disk, which does not answer");
+                tracing::warn!(%disk, "deletes wait for the disk, which does not answer");
                 self.hanging.avoid(disk, clock.monotonic(), AVOID_HANGING);
                 false
             }

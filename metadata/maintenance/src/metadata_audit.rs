@@ -20,8 +20,6 @@ use cairn_wire::metadata::MarkStatus;
 use super::leader_task::{LeaderTask, StepError};
 use crate::replica::{Replica, blocking};
 
-const LOG_TARGET: &str = "cairn_metadata::planner::metadata_audit";
-
 /// Time from the start to the first audit. Silent sessions and missing shards come first, and a cluster
 /// that is restarted node by node should not read all rows meanwhile.
 pub const FIRST: Duration = Duration::from_secs(3_600);
@@ -137,14 +135,13 @@ impl RunningAudit {
         let report = self.audit.into_report();
         let (rows, discrepancies) = (report.rows_seen(), report.total + report.unnamed);
         for discrepancy in report.discrepancies.iter().take(LOGGED) {
-            tracing::error!(target: LOG_TARGET, %discrepancy, "the metadata audit found a discrepancy");
+            tracing::error!(%discrepancy, "the metadata audit found a discrepancy");
         }
         if discrepancies == 0 {
-            tracing::info!(target: LOG_TARGET, rows, ?took, "the metadata audit found no discrepancy");
+            tracing::info!(rows, ?took, "the metadata audit found no discrepancy");
         } else {
             let unnamed = report.unnamed;
             tracing::error!(
-                target: LOG_TARGET,
                 rows,
                 ?took,
                 discrepancies,

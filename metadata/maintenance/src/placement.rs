@@ -17,8 +17,6 @@ use cairn_placement::{
 };
 use cairn_wire::metadata::{self as wire, ClusterAnswer, Disk, PlaceTable, PoolRule};
 
-const LOG_TARGET: &str = "cairn_metadata::planner::placement";
-
 /// How long no disk may join before the first table is placed.
 pub const QUIET: Duration = Duration::from_secs(3);
 
@@ -53,7 +51,7 @@ impl Quiet {
         match first(cluster) {
             Ok(table) => table,
             Err(error) => {
-                tracing::debug!(target: LOG_TARGET, %error, "the first table cannot be placed yet");
+                tracing::debug!(%error, "the first table cannot be placed yet");
                 None
             }
         }

@@ -31,8 +31,6 @@ use super::placement::disk_id;
 use super::recoding_state;
 use crate::replica::{Replica, UNEXPECTED_ANSWER};
 
-const LOG_TARGET: &str = "cairn_metadata::planner::pool_upkeep";
-
 /// Pause between two pages of the index, for foreground work.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -206,7 +204,7 @@ impl PoolUpkeep {
         };
         let reply = self.metadata.propose(0, 0, command).await?;
         if pool.is_closed && reply.refusal() == Refusal::None {
-            tracing::info!(target: LOG_TARGET, pool = pool.number, "the table of an old coding is dropped");
+            tracing::info!(pool = pool.number, "the table of an old coding is dropped");
         }
         Ok(())
     }

@@ -12,8 +12,6 @@ use super::batches::{self, OrderBatch};
 use super::pace::{AvoidedDisks, within};
 use super::repair_state::{RebuildFailure, RepairNotes};
 
-const LOG_TARGET: &str = "cairn_metadata::planner::rebuilder";
-
 /// Longest wait for one batch of rebuilds.
 pub(super) const REBUILD_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a disk is avoided after a rebuild on it took longer than [`REBUILD_TIMEOUT`], so that other
@@ -158,7 +156,7 @@ impl OrderSender {
         };
         let call = service.rebuild_batch(orders);
         let Some(results) = within(self.clock.as_ref(), REBUILD_TIMEOUT, call).await else {
-            tracing::warn!(target: LOG_TARGET, %disk, "a rebuild takes too long, so the disk is avoided for a while");
+            tracing::warn!(%disk, "a rebuild takes too long, so the disk is avoided for a while");
             self.note_failure(disk, "the disk did not answer in time".to_owned());
             let now = self.clock.monotonic();
             self.hanging.avoid(disk, now, AVOID_HANGING);
@@ -176,12 +174,12 @@ impl OrderSender {
         let chunk = order.chunk.sha256;
         let error = match result {
             Ok(how) => {
-                tracing::debug!(target: LOG_TARGET, %chunk, shard, %disk, ?how, "a shard is good");
+                tracing::debug!(%chunk, shard, %disk, ?how, "a shard is good");
                 return RebuildOutcome::Good;
             }
             Err(error) => error,
         };
-        tracing::warn!(target: LOG_TARGET, %chunk, shard, %disk, %error, "a shard could not be rebuilt");
+        tracing::warn!(%chunk, shard, %disk, %error, "a shard could not be rebuilt");
         if matches!(error, ShardError::Missing) {
             // The chunk may just have been deleted. The caller finds out, and reports it if not.
             return RebuildOutcome::Lost;

@@ -33,8 +33,6 @@ use super::orders::{Seats, Subject};
 use super::pace::AvoidedDisks;
 use crate::replica::Replica;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::recheck_disks";
-
 /// Entries that are proposed at the same time.
 const CONCURRENT_ENTRIES: usize = 64;
 /// One of so many steps is for the disks that are farthest, so that one which crashes again and again cannot stop them.
@@ -119,7 +117,7 @@ impl RecheckDisks {
             .iter()
             .min()
             .map(|session| inventory::session_start(&cluster, *session));
-        tracing::info!(target: LOG_TARGET, disks = doubts.len(), "checking disks in doubt");
+        tracing::info!(disks = doubts.len(), "checking disks in doubt");
         for (disk, doubt) in doubts {
             let gets_slots = moving.iter().any(|one| one.next == disk);
             let position = CheckPosition {
@@ -200,7 +198,7 @@ impl RecheckDisks {
         };
         let WalkStep { range, failed } = walk.step(from, until, &disks).await?;
         for (disk, error) in failed {
-            tracing::warn!(target: LOG_TARGET, %disk, %error, "the check goes on without this disk");
+            tracing::warn!(%disk, %error, "the check goes on without this disk");
             self.avoided
                 .avoid_after(disk, self.metadata.clock().monotonic(), &error);
             disks.remove(&disk);
@@ -213,7 +211,7 @@ impl RecheckDisks {
                 .and_modify(|position| check_ledger::pass(position, &range));
         }
         if range.next.is_none() && !disks.is_empty() {
-            tracing::info!(target: LOG_TARGET, disks = disks.len(), "disks in doubt were checked");
+            tracing::info!(disks = disks.len(), "disks in doubt were checked");
             self.ledger.hurry();
         }
         Ok(true)
@@ -244,7 +242,6 @@ impl RecheckDisks {
             let mut entries = Vec::new();
             for suspect in batch {
                 tracing::warn!(
-                    target: LOG_TARGET,
                     sha256 = hex::encode(&suspect.sha256),
                     reason = suspect.reason,
                     "a chunk is suspect"

@@ -39,8 +39,6 @@ use super::repair::RepairReplica;
 use super::strays::{self, SlotId, StrayShards, StrayVerdict};
 use crate::replica::UNEXPECTED_ANSWER;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::release_slots";
-
 /// Pause between two steps, for foreground work.
 const PAUSE: Duration = Duration::from_millis(20);
 /// Pause of a walk after a call to its disk has failed.
@@ -226,7 +224,7 @@ impl ReleaseSlots {
         let has_ended = self.release_page(generation, seats, disk, &mut walk).await;
         walk.error = has_ended.as_ref().err().map(ToString::to_string);
         let has_ended = has_ended.unwrap_or_else(|error| {
-            tracing::debug!(target: LOG_TARGET, %disk, %error, "a release has to wait");
+            tracing::debug!(%disk, %error, "a release has to wait");
             walk.resumes = self.clock.monotonic() + REST;
             false
         });
@@ -260,7 +258,7 @@ impl ReleaseSlots {
                 return Ok(false);
             }
             for chunks in verdict.needed.chunks(limits::MISSING_CHUNKS_PER_ENTRY) {
-                tracing::warn!(target: LOG_TARGET, %disk, shards = chunks.len(), "shards are only on a disk that their slots have left");
+                tracing::warn!(%disk, shards = chunks.len(), "shards are only on a disk that their slots have left");
                 let chunks = chunks.to_vec();
                 self.propose(Command::RecordMissing(RecordMissing { generation, chunks }))
                     .await?;
@@ -318,7 +316,7 @@ impl ReleaseSlots {
         };
         let done: Vec<SlotRelease> = cluster.releases.into_iter().filter(is_done).collect();
         for releases in done.chunks(limits::SLOTS_PER_ENTRY) {
-            tracing::info!(target: LOG_TARGET, %disk, slots = releases.len(), "moved slots are released");
+            tracing::info!(%disk, slots = releases.len(), "moved slots are released");
             let releases = releases.to_vec();
             self.propose(Command::EndReleases(EndReleases { releases }))
                 .await?;

@@ -42,8 +42,6 @@ use crate::replica::UNEXPECTED_ANSWER;
 use copying::CopyState;
 use table::TableState;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::repair";
-
 mod copying;
 mod listed;
 mod table;
@@ -257,7 +255,7 @@ impl Repair {
         if !accepted {
             let refusal = reply.refusal().as_str_name();
             let detail = reply.detail;
-            tracing::debug!(target: LOG_TARGET, refusal, detail, "a step of repair has to wait");
+            tracing::debug!(refusal, detail, "a step of repair has to wait");
         }
         Ok(accepted)
     }

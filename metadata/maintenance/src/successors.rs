@@ -40,8 +40,6 @@ use candidates::FoundCandidate;
 use inspection::ChunkInspector;
 use recovery::PoolSurvey;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::successors";
-
 /// The time after which a search is repeated that had to leave successors behind.
 const AGAIN: Duration = Duration::from_secs(600);
 
@@ -249,7 +247,6 @@ impl SuccessorSearch {
     async fn end_walk(&mut self) -> Result<(), StepError> {
         if self.stage == SearchStage::Adopting {
             tracing::info!(
-                target: LOG_TARGET,
                 chunks = self.adopted,
                 "adopted chunks that were written again after the backup"
             );
@@ -304,10 +301,9 @@ impl SuccessorSearch {
             .await?;
         match reply.refusal() {
             Refusal::None if is_current => {
-                tracing::warn!(target: LOG_TARGET, class, %coding, "data was re-encoded after the backup, and this storage class has its coding now");
+                tracing::warn!(class, %coding, "data was re-encoded after the backup, and this storage class has its coding now");
             }
             Refusal::None => tracing::warn!(
-                target: LOG_TARGET,
                 class, %coding,
                 "data was re-encoded after the backup, and gets the coding of its class again unless `cairn admin coding set` changes that"
             ),
@@ -322,7 +318,7 @@ impl SuccessorSearch {
     }
 
     fn postpone(&mut self, stored: PoolCoding, obstacle: &str) {
-        tracing::error!(target: LOG_TARGET, coding = %stored.coding, obstacle, "data that was re-encoded after the backup is kept, but cannot be read yet");
+        tracing::error!(coding = %stored.coding, obstacle, "data that was re-encoded after the backup is kept, but cannot be read yet");
         self.survey.proven.remove(&stored);
         self.is_partial = true;
     }

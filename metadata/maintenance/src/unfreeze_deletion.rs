@@ -38,8 +38,6 @@ use super::placement;
 use super::successors::SuccessorSearch;
 use crate::replica::{Replica, UNEXPECTED_ANSWER};
 
-const LOG_TARGET: &str = "cairn_metadata::planner::unfreeze_deletion";
-
 /// Pause after a step that failed for a reason that an operator has to deal with.
 const OPERATOR_PAUSE: Duration = Duration::from_secs(600);
 
@@ -118,10 +116,10 @@ impl LeaderTask for UnfreezeDeletion {
 
     fn failed(&mut self, error: StepError) -> Duration {
         if let StepError::NeedsOperator(what) = &error {
-            tracing::error!(target: LOG_TARGET, %what, "deletion stays frozen");
+            tracing::error!(%what, "deletion stays frozen");
             return OPERATOR_PAUSE;
         }
-        tracing::warn!(target: LOG_TARGET, %error, "deletion stays frozen: a step failed and is tried again");
+        tracing::warn!(%error, "deletion stays frozen: a step failed and is tried again");
         Self::RETRY
     }
 }
@@ -213,7 +211,6 @@ impl UnfreezeDeletion {
             for missing in chunks {
                 let shards: Vec<u32> = missing.missing.iter().map(|one| one.shard).collect();
                 tracing::warn!(
-                    target: LOG_TARGET,
                     domain = missing.domain,
                     sha256 = hex::encode(&missing.sha256),
                     ?shards,
@@ -256,7 +253,6 @@ impl UnfreezeDeletion {
             self.start_over();
             let generation = cluster.generation;
             tracing::info!(
-                target: LOG_TARGET,
                 generation,
                 "the metadata and every disk were checked: deletion is allowed again"
             );

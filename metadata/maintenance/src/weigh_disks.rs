@@ -24,8 +24,6 @@ use super::placement::TOLERANCE_PERCENT;
 use crate::replica::Replica;
 use crate::replica::ReportedRoom;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::weigh_disks";
-
 /// How long the proportions must be wrong without a break. Files that come and go every day then move no data.
 const PATIENCE: Duration = Duration::from_secs(24 * 3_600);
 /// The same while a disk is nearly full. Each change makes it four times as long, up to [`PATIENCE`].
@@ -67,7 +65,7 @@ impl LeaderTask for WeighDisks {
             let disks = rooms.len();
             let command = Command::WeighDisks(wire::WeighDisks { rooms });
             let reply = self.metadata.propose(0, 0, command).await?;
-            tracing::debug!(target: LOG_TARGET, disks, refusal = ?reply.refusal(), "the disks are weighed");
+            tracing::debug!(disks, refusal = ?reply.refusal(), "the disks are weighed");
         }
         Ok(Self::POLL)
     }

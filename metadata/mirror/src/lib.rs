@@ -43,9 +43,6 @@ use replica::Replica;
 use replicas::Replicas;
 use superblock::{Found, Superblock};
 
-/// The name by which filters in `CAIRN_LOG` select the lines of this crate.
-const LOG_TARGET: &str = "cairn_metadata::mirror";
-
 /// The lock file on each disk of a mirror.
 const LOCK: &str = "mirror-lock";
 
@@ -238,7 +235,7 @@ pub fn open(
                 others.push(Arc::new(replica));
             }
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, disk = directory_of(disk.as_ref()), %error, "this disk gets no copy of the metadata");
+                tracing::error!(disk = directory_of(disk.as_ref()), %error, "this disk gets no copy of the metadata");
             }
         }
     }
@@ -297,7 +294,7 @@ fn read_superblocks(
     for (at, disk) in disks.iter().enumerate() {
         let one = Found::on(disk.as_ref(), &folders.log);
         if let Err(error) = &one {
-            tracing::error!(target: LOG_TARGET, disk = directory_of(disk.as_ref()), %error, "this disk cannot be read, so its copy of the metadata is not used");
+            tracing::error!(disk = directory_of(disk.as_ref()), %error, "this disk cannot be read, so its copy of the metadata is not used");
         } else {
             readable.push(at);
         }
@@ -336,7 +333,11 @@ fn source(
         match end {
             Ok(end) => best = best.max(Some((is_readable, end, Reverse(at)))),
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, disk = directory_of(disk.as_ref()), error, "the metadata here is damaged");
+                tracing::error!(
+                    disk = directory_of(disk.as_ref()),
+                    error,
+                    "the metadata here is damaged"
+                );
                 why = error;
             }
         }

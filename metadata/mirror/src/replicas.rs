@@ -13,7 +13,7 @@ use super::replica::{Feed, Lane, Replica};
 use super::source::Source;
 use super::superblock::{self, Found, Superblock};
 use super::writer_thread::{Job, WriterThread};
-use super::{Folders, LOG_TARGET, copying, directory_of};
+use super::{Folders, copying, directory_of};
 
 /// A new copy leaves one fiftieth of its disk free. Later the copy creates no file while less than that is free,
 /// or less than [`FREE_MAX`] on a large disk: the last space is for deletes.
@@ -136,7 +136,7 @@ impl Replicas {
         let stale: Vec<&Arc<Replica>> = wanted.iter().filter(is_stale).collect();
         for replica in stale.iter().filter(|replica| replica.is_complete()) {
             if let Err(error) = copying::complete_snapshots(replica.disk.as_ref(), first, folders) {
-                tracing::warn!(target: LOG_TARGET, disk = directory_of(replica.disk.as_ref()), %error, "the snapshots of this copy of the metadata could not be compared");
+                tracing::warn!(disk = directory_of(replica.disk.as_ref()), %error, "the snapshots of this copy of the metadata could not be compared");
             }
         }
         for replica in spare {
@@ -153,7 +153,7 @@ impl Replicas {
                 continue;
             }
             if let Err(error) = copying::clear(replica.disk.as_ref(), folders) {
-                tracing::warn!(target: LOG_TARGET, disk = directory_of(replica.disk.as_ref()), %error, "an old copy of the metadata could not be removed");
+                tracing::warn!(disk = directory_of(replica.disk.as_ref()), %error, "an old copy of the metadata could not be removed");
             }
         }
         Ok(())
@@ -165,7 +165,7 @@ impl Replicas {
         let was_complete = replica.set_complete(false);
         self.announce()?;
         if let Err(error) = self.copy(first, replica.disk.as_ref(), was_complete) {
-            tracing::error!(target: LOG_TARGET, disk = directory_of(replica.disk.as_ref()), %error, "this disk gets no copy of the metadata");
+            tracing::error!(disk = directory_of(replica.disk.as_ref()), %error, "this disk gets no copy of the metadata");
             let _ = copying::clear(replica.disk.as_ref(), &self.folders);
             return Ok(false);
         }
@@ -253,7 +253,11 @@ impl Replicas {
                 && replica.set_complete(false)
                 && why != RETIRED
             {
-                tracing::error!(target: LOG_TARGET, disk = directory_of(replica.disk.as_ref()), why, "this disk's copy of the metadata is incomplete until the disk works again");
+                tracing::error!(
+                    disk = directory_of(replica.disk.as_ref()),
+                    why,
+                    "this disk's copy of the metadata is incomplete until the disk works again"
+                );
             }
         }
         Ok(())
@@ -310,9 +314,17 @@ impl Replicas {
         let done = done.and_then(|()| self.announce());
         let disk = self.first.disk().map(|disk| directory_of(disk.as_ref()));
         if done.is_ok() && !self.is_first_complete() {
-            tracing::error!(target: LOG_TARGET, disk, why, "the metadata's disk failed, so the copy on another disk takes its place");
+            tracing::error!(
+                disk,
+                why,
+                "the metadata's disk failed, so the copy on another disk takes its place"
+            );
         } else {
-            tracing::error!(target: LOG_TARGET, disk, why, "the metadata's disk failed, and no copy can replace it");
+            tracing::error!(
+                disk,
+                why,
+                "the metadata's disk failed, and no copy can replace it"
+            );
         }
     }
 

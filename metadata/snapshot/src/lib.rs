@@ -33,9 +33,6 @@ pub use writer::RowStream;
 
 use cairn_journal::LogPosition;
 
-/// The name by which filters in `CAIRN_LOG` select the lines of this crate.
-const LOG_TARGET: &str = "cairn_metadata::snapshot";
-
 /// The metadata of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotMeta {

@@ -119,7 +119,7 @@ impl Shelf {
                 match shelf.open_file(&name) {
                     Ok(snapshot) => shelf.state().add(snapshot),
                     Err(error) => {
-                        tracing::warn!(target: crate::LOG_TARGET, %error, "a snapshot cannot be used");
+                        tracing::warn!(%error, "a snapshot cannot be used");
                         shelf.state().distrust(&name);
                     }
                 }

@@ -252,7 +252,7 @@ impl TableFolder {
             Ok(file) => Ok(Some(file)),
             Err(error) if is_damage(&error) => {
                 let path = disk.path(&path).unwrap_or_else(|| path.into());
-                tracing::warn!(target: crate::LOG_TARGET, path = %path.display(), %error, "a table of a checkpoint is damaged");
+                tracing::warn!(path = %path.display(), %error, "a table of a checkpoint is damaged");
                 Ok(None)
             }
             Err(error) => Err(SnapshotError::in_file(&path)(error)),
@@ -319,7 +319,7 @@ impl TableFolder {
             stored
                 .repair(&mut FileReader::new(good))
                 .map_err(of_store)?;
-            tracing::warn!(target: crate::LOG_TARGET, %error, "a damaged table of the store was repaired from a checkpoint");
+            tracing::warn!(%error, "a damaged table of the store was repaired from a checkpoint");
         }
         if replicas.iter().all(Option::is_some) {
             return Ok(());
@@ -331,7 +331,7 @@ impl TableFolder {
         };
         self.add_copy(sum, &mut source, 0)?;
         self.sync(&[])?;
-        tracing::warn!(target: crate::LOG_TARGET, %sum, "a damaged table of a checkpoint was repaired");
+        tracing::warn!(%sum, "a damaged table of a checkpoint was repaired");
         Ok(())
     }
 }

@@ -99,7 +99,7 @@ def test_an_upgrade_restarts_the_server_and_keeps_all_writes(package: Path, mach
 
 def test_the_service_finds_the_memory_and_reloads(package: Path, machine: Machine) -> None:
     machine.install(package)
-    machine.configure(CAIRN_LOG="info,cairn_node::budget=debug")
+    machine.configure(CAIRN_LOG="info,cairn_dirs::budget=debug")
     machine.shell("! dpkg --status procps && systemctl start cairn")
     budget = int(re.findall(r"memory_mib=(\d+)", machine.journal())[0]) << 20
     assert budget == pytest.approx(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2, rel=0.05)

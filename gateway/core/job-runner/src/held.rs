@@ -29,8 +29,6 @@ use super::report::{self, Report};
 use super::submitter::{self, Cluster, KeyRule, Standing};
 use super::{pages, rivals, rows, tuning};
 
-const LOG_TARGET: &str = "cairn_jobs::held";
-
 /// A job that the newest session of this gateway holds.
 pub(super) struct Held<'a> {
     pub(super) service: &'a Arc<Service>,
@@ -389,7 +387,7 @@ impl Held<'_> {
         if let Err(refused) = self.lease.session().propose(command).await {
             return self.wait_after(&error::of_commit(refused)).await;
         }
-        tracing::warn!(target: LOG_TARGET, job = self.name, reason, "a job was paused");
+        tracing::warn!(job = self.name, reason, "a job was paused");
         self.progress.keys = KeyRule::Lacking;
         self.progress.problem = Some(reason);
         self.store_progress(wire::StepJob::default()).await
@@ -440,7 +438,7 @@ impl Held<'_> {
             Ok(()) => {}
             Err(error) if is_final(&error) => {
                 // It stays in the metadata, where it can be read.
-                tracing::warn!(target: LOG_TARGET, job = self.name, %error, "the report of a job could not be written");
+                tracing::warn!(job = self.name, %error, "the report of a job could not be written");
                 self.order.report = None;
                 let problem = format!("The report could not be written. {error}");
                 self.progress.problem = Some(problem);
@@ -473,7 +471,7 @@ impl Held<'_> {
 
     /// Ends the job after an error that would occur again.
     async fn fail(&mut self, error: &S3Error) -> bool {
-        tracing::warn!(target: LOG_TARGET, job = self.name, %error, "a job has failed");
+        tracing::warn!(job = self.name, %error, "a job has failed");
         self.progress.problem = Some(error.to_string());
         self.end(JobState::Failed).await
     }
@@ -494,7 +492,7 @@ impl Held<'_> {
 
     /// Waits after an error that may pass. The row of the job tells operators the reason.
     async fn wait_after(&mut self, error: &S3Error) -> bool {
-        tracing::warn!(target: LOG_TARGET, job = self.name, %error, "a step of a job has failed and will be repeated");
+        tracing::warn!(job = self.name, %error, "a step of a job has failed and will be repeated");
         self.progress.is_partial = true;
         let pause = tuning::JOB_PAUSE * 2_u32.saturating_pow(self.troubles.min(8));
         let pause = pause.min(tuning::JOB_PAUSE_MAX);
@@ -537,7 +535,7 @@ impl Held<'_> {
                 Ok(holds) => return holds,
                 Err(CommitError::Refused { refusal, detail }) => {
                     if !matches!(refusal, Refusal::RowChanged | Refusal::NoSuchKey) {
-                        tracing::error!(target: LOG_TARGET, job = self.name, ?refusal, detail, "a step was refused");
+                        tracing::error!(job = self.name, ?refusal, detail, "a step was refused");
                     }
                     return false;
                 }
@@ -545,7 +543,7 @@ impl Held<'_> {
                 Err(CommitError::Unknown | CommitError::Protocol(_)) => return false,
                 Err(why) => why,
             };
-            tracing::warn!(target: LOG_TARGET, job = self.name, %why, "a step of a job cannot be stored yet");
+            tracing::warn!(job = self.name, %why, "a step of a job cannot be stored yet");
             self.service.clock.sleep(pause).await;
             pause = (2 * pause).min(tuning::JOB_PAUSE_MAX);
         }

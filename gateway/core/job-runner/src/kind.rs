@@ -24,8 +24,6 @@ use super::progress::Destination;
 use super::rivals::Remains;
 use super::{pages, rows, tuning};
 
-const LOG_TARGET: &str = "cairn_jobs::kind";
-
 /// A kind of long-running work, for example the deletion of many objects.
 ///
 /// A job consists of steps. Each begins at the cursor that the last one has returned, works for as long as
@@ -514,7 +512,7 @@ impl Step {
 
 fn write(document: &impl Serialize) -> Result<Value, S3Error> {
     serde_json::to_value(document).map_err(|error| {
-        tracing::error!(target: LOG_TARGET, %error, "a document of a job cannot be stored");
+        tracing::error!(%error, "a document of a job cannot be stored");
         S3Error::new(Code::InternalError)
     })
 }

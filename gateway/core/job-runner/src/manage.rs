@@ -28,8 +28,6 @@ use super::progress::{self, Accuracy, Destination, Order, Progress};
 use super::submitter::{KeyRule, Standing, Submitter};
 use super::{Jobs, pages, report, rivals, rows, submitter, system};
 
-const LOG_TARGET: &str = "cairn_jobs::manage";
-
 /// The letters of the random part of a name. None looks like another one.
 const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 /// The length of the random part of a name.
@@ -695,7 +693,7 @@ pub(super) async fn clean_up(
     }
     .await;
     if let Err(error) = cleaned {
-        tracing::warn!(target: LOG_TARGET, job = name, %error, "a cancelled job has left something unfinished");
+        tracing::warn!(job = name, %error, "a cancelled job has left something unfinished");
     }
 }
 

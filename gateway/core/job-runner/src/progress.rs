@@ -10,8 +10,6 @@ use super::finished::{Finished, HighWaterMark};
 use super::kind::{Effect, Interim, Next, Step, Tally};
 use super::submitter::{KeyRule, Submitter};
 
-const LOG_TARGET: &str = "cairn_jobs::progress";
-
 /// What is stored when a job is submitted, and never changes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Order {
@@ -237,7 +235,7 @@ pub(super) fn read<T: DeserializeOwned + Default>(document: &Bytes) -> Result<T,
 /// `InternalError` if it has no JSON form, which is a bug.
 pub(super) fn write(document: &impl Serialize) -> Result<Bytes, S3Error> {
     let written = serde_json::to_vec(document).map_err(|error| {
-        tracing::error!(target: LOG_TARGET, %error, "a document of a job cannot be stored");
+        tracing::error!(%error, "a document of a job cannot be stored");
         S3Error::new(Code::InternalError)
     });
     written.map(Bytes::from)

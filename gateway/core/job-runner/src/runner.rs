@@ -28,8 +28,6 @@ use super::rates::RateMeter;
 use super::report::Report;
 use super::{rivals, rows, tuning};
 
-const LOG_TARGET: &str = "cairn_jobs::runner";
-
 /// A kind of job that this gateway can work on.
 #[derive(Debug)]
 pub(super) struct Known {
@@ -160,7 +158,7 @@ impl Jobs {
                 Ok(true) => tuning::JOBS_EVERY,
                 Ok(false) => tuning::JOBS_LEVEL_EVERY,
                 Err(error) => {
-                    tracing::debug!(target: LOG_TARGET, %error, "the jobs cannot be read now");
+                    tracing::debug!(%error, "the jobs cannot be read now");
                     tuning::JOBS_EVERY
                 }
             };
@@ -325,7 +323,7 @@ impl Jobs {
                 // Another gateway was faster.
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, job = job.name, %error, "a job could not be taken");
+                    tracing::warn!(job = job.name, %error, "a job could not be taken");
                     self.service.clock.sleep(tuning::JOBS_EVERY).await;
                 }
             }

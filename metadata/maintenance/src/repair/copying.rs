@@ -17,8 +17,6 @@ use crate::orders::{Seats, Subject};
 use crate::rebuilder::{CountedShards, RebuildOutcome, good_bytes};
 use crate::replica::UNEXPECTED_ANSWER;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::repair::copying";
-
 /// Chunks that one step collects for each disk that slots move to. The step lasts until the slowest disk is done, and with
 /// fewer chunks they would be divided too unevenly.
 const CHUNKS_PER_DISK: usize = 128;
@@ -162,7 +160,7 @@ impl Repair {
         let subjects = chunks.iter().map(|chunk| Subject::read(chunk, seats));
         let subjects: Vec<Subject<'_>> = subjects.flatten().collect();
         if subjects.len() < chunks.len() {
-            tracing::error!(target: LOG_TARGET, "this build cannot read a chunk row, so no move can end");
+            tracing::error!("this build cannot read a chunk row, so no move can end");
             pass.fail_all();
         }
         let mut orders = Vec::new();

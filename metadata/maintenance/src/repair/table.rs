@@ -21,8 +21,6 @@ use crate::passes::SlotCopied;
 use crate::placement::disk_id;
 use crate::slot_sizes::SlotSizes;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::repair::table";
-
 /// How long the simulation may delay the first rebuild after moves have begun.
 const LATE: Duration = Duration::from_secs(25);
 /// Time between two attempts to end moves that wait for sessions or missing shards.
@@ -120,7 +118,7 @@ impl Repair {
             return commands;
         }
         let mark = |disk: DiskId| {
-            tracing::info!(target: LOG_TARGET, %disk, "an absent disk is back, and takes data again");
+            tracing::info!(%disk, "an absent disk is back, and takes data again");
             mark(disk, true)
         };
         back.into_iter().map(mark).collect()
@@ -164,7 +162,7 @@ impl Repair {
         let due = away.filter(|one| one.remedy() == Remedy::Waiting && one.begins_in_ms == 0);
         let due = due.filter_map(|one| disk_id(&one.disk)).collect();
         let mark = |disk: DiskId| {
-            tracing::warn!(target: LOG_TARGET, %disk, "a disk has failed or is unresponsive, so its shards are rebuilt on other disks");
+            tracing::warn!(%disk, "a disk has failed or is unresponsive, so its shards are rebuilt on other disks");
             mark(disk, false)
         };
         Ok(self
@@ -205,7 +203,7 @@ impl Repair {
         let plan = moves::plan(cluster, seats, fill);
         let plan_error = plan.error;
         if let Some(error) = plan_error {
-            tracing::warn!(target: LOG_TARGET, %error, "shards that should move have to stay");
+            tracing::warn!(%error, "shards that should move have to stay");
         }
         let remaining = moves::remaining(cluster, seats);
         // The plan is done once it leaves no move to begin.

@@ -11,8 +11,6 @@ use futures_util::{StreamExt as _, stream};
 use super::candidates::FoundCandidate;
 use crate::leader_task::StepError;
 
-const LOG_TARGET: &str = "cairn_metadata::planner::successors::inspection";
-
 /// Disks that are called at the same time. Each call takes the memory of a rebuild on its node.
 const CONCURRENT_DISKS: usize = 16;
 
@@ -95,7 +93,7 @@ impl ChunkInspector {
             .enumerate()
             .filter(|(at, _)| !forms.contains_key(at))
         {
-            tracing::warn!(target: LOG_TARGET, sha256 = %one.chunk.sha256, incarnation = %one.incarnation, "an incarnation is incomplete or damaged, and is not adopted");
+            tracing::warn!(sha256 = %one.chunk.sha256, incarnation = %one.incarnation, "an incarnation is incomplete or damaged, and is not adopted");
         }
         Ok((0..batch.len()).map(|at| forms.remove(&at)).collect())
     }

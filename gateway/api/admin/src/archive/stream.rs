@@ -18,9 +18,6 @@ use super::names;
 use super::objects::Objects;
 use super::zip::{ZipEntry, ZipWriter};
 
-/// The name by which filters in `CAIRN_LOG` select the lines of this module.
-const LOG_TARGET: &str = "cairn_gateway::console::archive::stream";
-
 /// The length of the pieces that are sent.
 const PIECE_LEN: usize = 64 << 10;
 
@@ -125,7 +122,7 @@ pub(crate) async fn body(
     let mut pieces = pieces.boxed();
     let first = pieces.try_next().await?;
     let rest = pieces.map_err(|error| {
-        tracing::warn!(target: LOG_TARGET, %error, "the download of an archive was aborted");
+        tracing::warn!(%error, "the download of an archive was aborted");
         io::Error::other(error.to_string())
     });
     Ok(Body::from_stream(stream::iter(first.map(Ok)).chain(rest)))

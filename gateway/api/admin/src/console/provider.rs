@@ -44,9 +44,6 @@ use super::{Console, forward, redirect, sign_in};
 use crate::OwnGateway;
 use crate::own_gateway::SELF;
 
-/// The name by which filters in `CAIRN_LOG` select the lines of this module.
-const LOG_TARGET: &str = "cairn_gateway::console::provider";
-
 /// The path that sends the browser to the provider.
 pub(super) const BEGIN: &str = "/provider/begin";
 /// The path to which the provider sends the browser back.
@@ -394,7 +391,7 @@ pub(super) async fn renew(
     }
     let renewed = assume_again(gateway, provider, visit, known).await;
     let (credentials, renewal) = renewed.inspect_err(|why| {
-        tracing::warn!(target: LOG_TARGET,
+        tracing::warn!(
             issuer = provider.issuer,
             why,
             "a session of the console could not be renewed with the identity provider"
@@ -635,7 +632,7 @@ fn form(fields: &[(&str, &str)]) -> String {
 }
 
 fn failed(provider: &ProviderSettings, why: &str) -> String {
-    tracing::warn!(target: LOG_TARGET,
+    tracing::warn!(
         issuer = provider.issuer,
         why,
         "a user could not sign in to the console with the identity provider"

@@ -15,9 +15,6 @@ use super::visit::{Cookie, Visit};
 use super::{Console, forward, links, password, provider};
 use crate::OwnGateway;
 
-/// The name by which filters in `CAIRN_LOG` select the lines of this module.
-const LOG_TARGET: &str = "cairn_gateway::console::sign_in";
-
 /// The path of the session.
 pub(super) const PATH: &str = "/session";
 /// The route that describes the caller.
@@ -124,7 +121,7 @@ async fn forget(gateway: &OwnGateway, visit: &Visit) {
     };
     // The browser deletes its cookie in any case.
     if let Err(error) = ended {
-        tracing::warn!(target: LOG_TARGET, %error, "a sign-out from the console could not be stored, so copies of its cookie stay valid");
+        tracing::warn!(%error, "a sign-out from the console could not be stored, so copies of its cookie stay valid");
     }
 }
 

@@ -24,9 +24,6 @@ use crate::state::AdminState;
 #[openapi(paths(read, read_checkpoint))]
 pub(super) struct Description;
 
-/// The name by which filters in `CAIRN_LOG` select the lines of this module.
-const LOG_TARGET: &str = "cairn_gateway::admin::backup";
-
 /// A backup on its way to a client.
 struct Copying {
     gateway: Arc<AdminState>,
@@ -52,7 +49,7 @@ impl Copying {
             Ok(Some(part)) => self.encoder.part(&part),
             Ok(None) => self.encoder.end(),
             Err(why) => {
-                tracing::warn!(target: LOG_TARGET, why, "a backup of the metadata ends early");
+                tracing::warn!(why, "a backup of the metadata ends early");
                 self.encoder.failure(&why)
             }
         })
