@@ -27,7 +27,7 @@ fn with_wrapper(wrapper: &[&str]) -> Option<Site> {
 /// A site whose servers run like a service, after `mounts` in a private mount namespace.
 fn sandboxed(mounts: &str) -> Option<Site> {
     let script =
-        format!(r#"{mounts} && INVOCATION_ID=1 CAIRN_LOG=info,cairn_node::budget=debug exec "$@""#);
+        format!(r#"{mounts} && INVOCATION_ID=1 CAIRN_LOG=info,cairn_dirs::budget=debug exec "$@""#);
     with_wrapper(&["unshare", "--mount", "sh", "-c", &script, "sh"])
 }
 

@@ -42,6 +42,12 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.
 pub const FEATURE_LEVEL: u32 = 28;
+/// The level of the previous release. This build refuses processes and sites that know only a lower level, and it raises
+/// the level of an older store to this level before it serves. So only code that reads stored data or replays a log has to
+/// consider lower levels.
+pub const LEVEL_FLOOR: u32 = 27;
+/// The release that has [`LEVEL_FLOOR`].
+pub const FLOOR_RELEASE: &str = "0.5.0";
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.

@@ -75,7 +75,7 @@ def test_a_new_cluster_with_tls_loses_no_request(namespace: str, tmp_path: Path)
         "tls": {"existingSecret": "tls"},
         "ingress": {"enabled": True, "host": "s3.example.org", "consoleHost": "console.example.org"},
         "networkPolicy": {"enabled": True},
-        "extraEnv": [{"name": "CAIRN_LOG", "value": "info,cairn_node::budget=debug"}],
+        "extraEnv": [{"name": "CAIRN_LOG", "value": "info,cairn_dirs::budget=debug"}],
     }
     deploy(values, *WAIT)
     with open("/etc/hosts", "a") as hosts:

@@ -33,7 +33,7 @@ def test_an_upgrade_keeps_an_added_server_and_loses_no_request(folder: Path, tmp
 def test_a_second_installation_with_the_overlay_and_https(folder: Path) -> None:
     servers = folder / "servers.yaml"
     port = '{name: CAIRN_TCP_PORT, value: "9101"}'
-    log = port + '\n            - {name: CAIRN_LOG, value: "info,cairn_node::budget=debug"}'
+    log = port + '\n            - {name: CAIRN_LOG, value: "info,cairn_dirs::budget=debug"}'
     servers.write_text(servers.read_text().replace("--leave 15", "--tls-self-signed").replace(port, log))
     create_secret("cairn-join", {"founded": "yes"})
     apply(folder, "new")
