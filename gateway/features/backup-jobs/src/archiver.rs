@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cairn_api::backups::{Pruned, WrittenBackup};
 use cairn_boxed::boxed;
 use cairn_model::ChunkId;
-use cairn_objects::{S3Error, SecretKey};
+use cairn_objects::SecretKey;
 use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -123,26 +123,6 @@ pub struct TargetAccess {
     pub location: Value,
     /// The secret key for a bucket.
     pub secret_key: Option<SecretKey>,
-}
-
-/// One line of states of a store. A restore begins a new history.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct History {
-    /// The ID of the cluster, in hexadecimal.
-    pub(crate) cluster: String,
-    /// Its generation.
-    pub(crate) generation: u32,
-}
-
-impl History {
-    /// Returns the history of the running store.
-    pub(crate) async fn of(service: &Service) -> Result<Self, S3Error> {
-        let cluster = service.cluster().read_cluster().await?;
-        Ok(Self {
-            cluster: hex::encode(&cluster.cluster),
-            generation: cluster.generation,
-        })
-    }
 }
 
 /// Identifies a backup in its target.

@@ -13,7 +13,7 @@ use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::requests::{check_lock, require_level, require_retention_level};
+use crate::requests::{check_lock, require_released};
 use crate::retention::PruneOrder;
 use crate::supervisor::Supervisor;
 use crate::{BackupError, Backups, target, tuning};
@@ -128,15 +128,10 @@ pub(crate) struct BackupJob {
 impl BackupJob {
     async fn check(&self, specification: &Specification) -> Result<(), BackupError> {
         let service = &self.backups.service;
-        require_level(service).await?;
+        require_released(service).await?;
         match (self.task, specification.prune) {
-            (Task::BackUp, None) => check_lock(service, specification.lock_seconds).await?,
-            (Task::Prune, Some(order)) => {
-                order.check()?;
-                if order.abandoned || !order.rule.is_plain() {
-                    require_retention_level(service).await?;
-                }
-            }
+            (Task::BackUp, None) => check_lock(specification.lock_seconds)?,
+            (Task::Prune, Some(order)) => order.check()?,
             (Task::BackUp, Some(_)) | (Task::Prune, None) => {
                 let why = "a job has `prune` exactly if its kind is backup-prune";
                 return Err(BackupError::Invalid(why.to_owned()));

@@ -6,14 +6,11 @@ use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
 use cairn_job_runner::{JobInfo, Jobs};
-use cairn_model::format_version::{
-    LEVEL_OF_BACKUP_RETENTION, LEVEL_OF_COMPLETE_BACKUPS, LEVEL_OF_SAFE_DEFAULTS,
-};
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_objects::S3Error;
 use cairn_service::Service;
 use serde_json::json;
 
-use crate::archiver::History;
 use crate::job::{self, Specification, Task};
 use crate::key_copy::KeyProof;
 use crate::retention::PruneOrder;
@@ -34,33 +31,18 @@ struct TargetOptions {
 /// A target as a request has found it.
 struct Found {
     access: TargetAccess,
-    history: History,
     id: String,
     backups: Vec<BackupName>,
     warning: Option<String>,
     take_over: bool,
 }
 
-pub(crate) async fn require_level(service: &Service) -> Result<(), S3Error> {
-    let (what, refused) = ("Complete backups", "this request");
+pub(crate) async fn require_released(service: &Service) -> Result<(), S3Error> {
     let views = &service.path.views;
-    views
-        .require_level(LEVEL_OF_COMPLETE_BACKUPS, what, refused)
-        .await?;
     views.require_released("changes no backup target").await
 }
 
-/// An older gateway would drop the settings that it does not know, and then prune backups that must stay.
-pub(crate) async fn require_retention_level(service: &Service) -> Result<(), S3Error> {
-    let what = "--take-over, --lock, --at, --verify and retention other than --keep";
-    let refused = "this request";
-    let views = &service.path.views;
-    views
-        .require_level(LEVEL_OF_BACKUP_RETENTION, what, refused)
-        .await
-}
-
-pub(crate) async fn check_lock(service: &Service, seconds: Option<u64>) -> Result<(), BackupError> {
+pub(crate) fn check_lock(seconds: Option<u64>) -> Result<(), BackupError> {
     let Some(seconds) = seconds else {
         return Ok(());
     };
@@ -71,7 +53,7 @@ pub(crate) async fn check_lock(service: &Service, seconds: Option<u64>) -> Resul
         );
         return Err(BackupError::Invalid(why));
     }
-    Ok(require_retention_level(service).await?)
+    Ok(())
 }
 
 fn check_rate(rate: Option<u64>) -> Result<(), BackupError> {
@@ -223,9 +205,6 @@ impl Backups {
             key_proof: self.check_key_proof(new.key_proof.as_deref()).await?,
         };
         self.check_options(options).await?;
-        if !schedule.rule.is_plain() || new.at.is_some() || new.verify_percent.is_some() {
-            require_retention_level(&self.service).await?;
-        }
         if new.verify_percent == Some(0) {
             // An older gateway would take 0 for a share.
             let (what, refused) = ("Schedules without verification", "this request");
@@ -347,11 +326,8 @@ impl Backups {
     }
 
     async fn check_options(&self, options: TargetOptions) -> Result<(), BackupError> {
-        require_level(&self.service).await?;
-        if options.take_over {
-            require_retention_level(&self.service).await?;
-        }
-        check_lock(&self.service, options.lock_seconds).await
+        require_released(&self.service).await?;
+        check_lock(options.lock_seconds)
     }
 
     /// Returns how a target is reached. Any target may be read, so this checks no ownership.
@@ -429,7 +405,6 @@ impl Backups {
         options: TargetOptions,
     ) -> Result<Found, BackupError> {
         let service = &self.service;
-        let history = History::of(service).await?;
         let open = match target::read(service, &access.name).await {
             Ok(known) => self.open_same(&known, &access).await?,
             Err(BackupError::NoSuchTarget(_)) => {
@@ -451,7 +426,6 @@ impl Backups {
             take_over: options.take_over,
             id: open.id(),
             access,
-            history,
         })
     }
 
@@ -487,7 +461,6 @@ impl Backups {
             location: found.access.location.clone(),
             sealed_secret: sealed_secret.to_owned(),
             id: found.id.clone(),
-            history: found.history.clone(),
             is_forgotten: false,
             unusable: None,
             warning: found.warning.clone().or(target.warning),

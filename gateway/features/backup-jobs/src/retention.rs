@@ -54,11 +54,6 @@ impl KeepRule {
     pub(crate) fn keeps_all(self) -> bool {
         self == Self::default()
     }
-
-    /// Returns whether the gateways of all releases understand the rule.
-    pub(crate) fn is_plain(self) -> bool {
-        self.keep > 0 && Self { keep: 0, ..self }.keeps_all()
-    }
 }
 
 /// What a job is asked to delete.

@@ -224,7 +224,10 @@ mod tests {
     fn a_schedule_of_an_older_release_keeps_its_meaning() {
         let stored = r#"{"every_seconds":60,"keep":7,"rate":null,"since_ms":1,"started_ms":2}"#;
         let schedule: Schedule = serde_json::from_str(stored).unwrap();
-        assert!(schedule.rule.is_plain());
+        assert_eq!(
+            schedule.rule,
+            KeepRule::read([Some(7), None, None, None]).unwrap()
+        );
         assert_eq!(schedule.verified_percent(), Some(5));
         assert_eq!(serde_json::json!(schedule)["keep"], 7);
     }

@@ -9,7 +9,6 @@ use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::archiver::History;
 use crate::job::Task;
 use crate::retention::PruneOrder;
 use crate::roll_call::RollCall;
@@ -29,8 +28,6 @@ pub(crate) struct Target {
     pub(crate) sealed_secret: String,
     /// The ID that was found in the target. A directory with another ID or none is not this target.
     pub(crate) id: String,
-    /// Only gateways of release 0.3.0 read it.
-    pub(crate) history: History,
     pub(crate) added_ms: u64,
     /// A forgotten target keeps only its ID and the names of its newest backups, so that it can be used again.
     pub(crate) is_forgotten: bool,
@@ -345,7 +342,6 @@ impl Target {
         Self {
             name: self.name.clone(),
             id: self.id.clone(),
-            history: self.history.clone(),
             added_ms: now_ms,
             is_forgotten: true,
             written: self.written.clone(),
@@ -453,10 +449,6 @@ mod tests {
         let mut target = Target {
             sealed_secret: "a".repeat(tuning::ACCESS_LEN_MAX),
             id: "a".repeat(32),
-            history: History {
-                cluster: "a".repeat(32),
-                generation: u32::MAX,
-            },
             added_ms: u64::MAX,
             rate: Some(u64::MAX),
             worker: Some("a".repeat(limits::JOB_NAME_LEN_MAX)),
@@ -497,6 +489,6 @@ mod tests {
     #[test]
     fn a_name_in_a_command_can_be_pasted() {
         assert_eq!(shell_word("/mnt/backup-1"), "/mnt/backup-1");
-        assert_eq!(shell_word("/mnt/Ann's disk"), r"'/mnt/Ann'\''s disk'");
+        assert_eq!(shell_word("/mnt/Ann's disk"), "\"/mnt/Ann's disk\"");
     }
 }

@@ -7,7 +7,6 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use cairn_api::shell_word;
-use cairn_model::format_version::LEVEL_OF_BACKUP_RETENTION;
 
 use crate::roll_call::{MissAction, MissCounter};
 use crate::target::{self, Failure, Target};
@@ -162,8 +161,7 @@ impl TargetWatcher {
         if known.schedule.is_some() {
             if self.had_contact || cluster.nodes.is_empty() {
                 self.note(known, &Err(error)).await?;
-            } else if known.unusable.is_none() && cluster.feature_level >= LEVEL_OF_BACKUP_RETENTION
-            {
+            } else if known.unusable.is_none() {
                 return self.ask_others(known, &error).await;
             }
         }

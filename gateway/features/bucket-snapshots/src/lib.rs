@@ -1,7 +1,7 @@
 //! Creates, lists and deletes the snapshots of buckets, also on a schedule (`docs/internals/bucket-snapshots.md`).
 //!
 //! The object service reads them, and jobs restore and fork them. Every function can fail with `AccessDenied`,
-//! `NoSuchBucket` and `ServiceUnavailable`, and with `NotImplemented` below the feature level of snapshots.
+//! `NoSuchBucket` and `ServiceUnavailable`.
 
 mod fork;
 mod job;

@@ -48,7 +48,6 @@ impl<'a> BucketSnapshots<'a> {
             ..BucketRequest::new(origin, bucket)
         };
         let access = service.open_bucket(&request).await?;
-        service.require_bucket_snapshots().await?;
         Ok(Self { service, access })
     }
 

@@ -17,7 +17,6 @@ use cairn_api::bucket_snapshots::BucketSnapshotScheduleChange;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
-use cairn_model::format_version::LEVEL_OF_SAFE_RESTORES;
 use cairn_model::limits::{BUCKET_SNAPSHOT_SCHEDULES_MAX, BUCKET_SNAPSHOTS_MAX};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
@@ -178,15 +177,6 @@ impl BucketSnapshots<'_> {
             Some(replaced) if replaced.every_seconds == every_seconds => replaced.after.clone(),
             Some(_) | None => made.iter().map(|one| hex::encode(&one.stamp)).max(),
         };
-        if !name.is_default() || after.is_some() {
-            // An older gateway would apply `keep` to all scheduled snapshots of the bucket.
-            let what =
-                "Named schedules, and schedules that follow the snapshots of another schedule,";
-            let views = &self.service.path.views;
-            views
-                .require_level(LEVEL_OF_SAFE_RESTORES, what, "setting them")
-                .await?;
-        }
         let now_ms = self.service.clock.wall();
         let schedule = ScheduleDocument {
             bucket: self.access.bucket().name.clone(),

@@ -75,8 +75,7 @@ impl SearchCall<'_> {
             stored.unwrap_or(DEFAULT_CONTENT_TYPE).to_owned()
         });
         let written = Timestamp::from_millis(entry.modified_ms).to_iso8601();
-        // The metadata of an earlier release sends no time that selects the version.
-        let (modified, last_modified) = if self.request.shows_versions() && entry.as_of_ms != 0 {
+        let (modified, last_modified) = if self.request.shows_versions() {
             (
                 Timestamp::from_millis(entry.as_of_ms).to_iso8601(),
                 Some(written),

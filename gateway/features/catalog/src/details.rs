@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_CATALOG;
 use cairn_model::limits::CATALOG_DESCRIBED_MAX;
 use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
@@ -43,8 +42,7 @@ pub struct ObjectDetails {
 }
 
 impl Catalog {
-    /// Returns the details of each object of a listing that `access` has allowed. Below the feature level of the catalog
-    /// it returns none, as older releases do.
+    /// Returns the details of each object of a listing that `access` has allowed.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
@@ -57,9 +55,6 @@ impl Catalog {
     ) -> Result<Vec<ObjectDetails>, S3Error> {
         let path = &self.service.path;
         let mut all = Vec::new();
-        if !path.views.has_level(LEVEL_OF_CATALOG).await? {
-            return Ok(all);
-        }
         let permissions = ObjectPermissions::new(&self.service, access);
         for names in names.chunks(CATALOG_DESCRIBED_MAX) {
             let query = wire::DescribeObjects {

@@ -7,7 +7,6 @@ use cairn_api::catalog::CatalogPage;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::Origin;
-use cairn_model::format_version::LEVEL_OF_CATALOG;
 use cairn_model::limits::{CATALOG_RESTARTS_MAX, LIST_BUCKETS_MAX};
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_policy::Resource;
@@ -37,17 +36,13 @@ impl Catalog {
     ///
     /// # Errors
     /// `AccessDenied`, `NoSuchBucket`, `SlowDown`, `ServiceUnavailable`; `InvalidArgument` for a time that the bucket
-    /// does not know; `NotImplemented` below the feature level of the catalog.
+    /// does not know.
     #[boxed]
     pub async fn search(
         &self,
         origin: &Origin,
         request: &SearchRequest,
     ) -> Result<CatalogPage, S3Error> {
-        let views = &self.service.path.views;
-        views
-            .require_level(LEVEL_OF_CATALOG, "Searches", "the catalog")
-            .await?;
         let call = SearchCall {
             catalog: self,
             request,

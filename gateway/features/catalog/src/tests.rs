@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use cairn_digest::Sha256;
-use cairn_fakes::keyspace::cluster::{ClusterKey, CountersKey};
+use cairn_fakes::keyspace::cluster::CountersKey;
 use cairn_objects::settings::{BucketPolicy, Setting, Tag};
 use cairn_objects::{Code, ObjectTags, S3Error, Timestamp};
 use cairn_s3::{Query, uri};
 use cairn_service::access::ListParameters;
 use cairn_service::listings::{ListObjects, ListedObject};
 use cairn_service::objects::plain;
-use cairn_service_testing::{TestGateway, key, new_metadata};
+use cairn_service_testing::{TestGateway, key};
 use cairn_world::sim::SeededRng;
 use serde_json::{Value, json};
 
@@ -375,16 +375,4 @@ async fn a_refusal_names_its_parameter() {
             "{refused}"
         );
     }
-}
-
-#[tokio::test]
-async fn older_metadata_nodes_are_not_asked() {
-    let metadata = new_metadata();
-    metadata.change_row(&ClusterKey, |row| row.level = 14);
-    let gateway = TestGateway::over(metadata, 1);
-    let refused = ask(&gateway, &Catalog::new(Arc::clone(&gateway.service)), "")
-        .await
-        .unwrap_err();
-    assert_eq!(refused.code(), Code::NotImplemented);
-    assert!(refused.message().contains("feature level 15"), "{refused}");
 }

@@ -7,7 +7,7 @@ use cairn_remote::s3::Ask;
 use cairn_s3::client::{StoredAnnotation, StoredVersion};
 use cairn_s3::sigv4::PayloadSigning;
 use cairn_s3::upload::Upload;
-use cairn_s3::{AnnotationName, Code, S3Error, VersionId};
+use cairn_s3::{AnnotationName, S3Error, VersionId};
 use cairn_service::BucketAccess;
 use cairn_service::access::ListParameters;
 use cairn_service::acls::ObjectRequest;
@@ -74,16 +74,8 @@ impl Transfer<'_> {
             sent: ListParameters::All,
         };
         let access = &access.for_store();
-        let here = self.service.list_annotations(access, object, range).await;
-        let here = match here {
-            Ok(page) => page.annotations,
-            // The cluster has not reached the feature level of annotations.
-            Err(error) if error.code() == Code::NotImplemented && there.is_empty() => {
-                return Ok(None);
-            }
-            Err(error) => return Err(error),
-        };
-        let here = here.into_iter().map(|one| StoredAnnotation {
+        let page = self.service.list_annotations(access, object, range).await?;
+        let here = page.annotations.into_iter().map(|one| StoredAnnotation {
             name: one.name,
             etag: one.etag,
             length: one.size,

@@ -2,7 +2,6 @@
 //! copied.
 
 use cairn_job_runner::Effect;
-use cairn_model::format_version::LEVEL_OF_SOURCE_TIMES;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::Piece;
 use cairn_s3::client::StoredVersion;
@@ -16,7 +15,7 @@ use cairn_wire::metadata::Versioning;
 
 use super::conditions::{Newest, unchanged};
 use super::deletions;
-use super::history::{self, Held, History, Provenance, StandIn};
+use super::history::{self, Held, History, StandIn};
 use super::object::Transfer;
 use super::plan;
 use super::record::ImportRecord;
@@ -373,24 +372,6 @@ impl Transfer<'_> {
             }
         }
         held.reverse();
-        if !self
-            .service
-            .path
-            .views
-            .has_level(LEVEL_OF_SOURCE_TIMES)
-            .await?
-        {
-            // A voter of an older build may have listed the versions, and takes a clamped version for a client's.
-            for version in held.iter_mut().filter(|version| !version.is_imported()) {
-                let row = self
-                    .service
-                    .imported_version(access, key, version.id)
-                    .await?;
-                if row.is_some() {
-                    version.provenance = Provenance::ClampedImport;
-                }
-            }
-        }
         Ok(held)
     }
 }

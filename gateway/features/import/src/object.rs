@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use cairn_identity::Origin;
 use cairn_job_runner::{Effect, ObjectChange, Repetition, Tally};
-use cairn_model::format_version::LEVEL_OF_EXTENDED_CHECKSUMS;
 use cairn_model::limits::{MIB, PUT_LEN_MAX};
 use cairn_remote::body::{self, ObjectBody};
 use cairn_remote::s3::{AnswerBody, Ask, Piece, Store, fault, is_fault, of_version};
@@ -530,18 +529,6 @@ impl Transfer<'_> {
         }
     }
 
-    /// Returns the checksum that the source reports, unless this cluster cannot store it yet.
-    pub(super) async fn checksum<'h>(
-        &self,
-        headers: &'h HeaderMap,
-    ) -> Result<Option<plan::Told<'h>>, S3Error> {
-        let checksum = plan::checksum(headers);
-        let views = &self.service.path.views;
-        let is_supported = checksum.is_none_or(|told| !told.algorithm.is_extended())
-            || views.has_level(LEVEL_OF_EXTENDED_CHECKSUMS).await?;
-        Ok(checksum.filter(|_| is_supported))
-    }
-
     async fn whole(&self, next: Next<'_>) -> Result<Written, S3Error> {
         let version = next.version;
         let answer = self.store.object(self.from, version, &Piece::Whole, false);
@@ -549,7 +536,7 @@ impl Transfer<'_> {
         let length = plan::length(answer.headers()).unwrap_or(version.length);
         // The object may have been replaced since it was listed.
         let etag = plan::etag(answer.headers()).unwrap_or(&version.etag);
-        let checksum = self.checksum(answer.headers()).await?;
+        let checksum = plan::checksum(answer.headers());
         let head = plan::verified_request(answer.headers(), checksum, etag, length)?;
         let headers = self.headers(answer.headers(), next).await?;
         let put = PutObject {

@@ -104,7 +104,7 @@ impl Transfer<'_> {
         is_original: bool,
     ) -> Result<Written, S3Error> {
         // The checksums of other parts have another digest.
-        let told = self.checksum(described).await?;
+        let told = plan::checksum(described);
         let told = told.filter(|told| is_original || told.covers_all_bytes());
         let mut damage = None;
         // A checksum of unknown type shows damage only if no type fits.

@@ -20,7 +20,6 @@ use cairn_identity::{OperatorAction, Origin, User, owner_of};
 use cairn_job_runner::{
     CancelledJob, Destination, Kind, Next, Prepared, Step, Submission, Tally, Work,
 };
-use cairn_model::format_version::LEVEL_OF_DECLARED_BUCKETS;
 use cairn_model::limits::{CHUNK_LEN_DEFAULT, LIST_KEYS_MAX};
 use cairn_s3::{BucketName, Code, S3Error, Timestamp};
 use cairn_service::Service;
@@ -378,14 +377,6 @@ impl Kind for Recovery {
         service: &Service,
         submission: &Submission<'_>,
     ) -> Result<Prepared, S3Error> {
-        let views = &service.path.views;
-        views
-            .require_level(
-                LEVEL_OF_DECLARED_BUCKETS,
-                "Recoveries from backups",
-                "starting one",
-            )
-            .await?;
         let mut asked: Specification = submission.read()?;
         if asked.to.is_empty() {
             asked.to.clone_from(&asked.bucket);

@@ -30,8 +30,7 @@ use cairn_boxed::boxed;
 use cairn_data::window::{Load, Task};
 use cairn_identity::Origin;
 use cairn_job_runner::{Effect, HealedVersion, ObjectChange};
-use cairn_model::format_version::LEVEL_OF_SAFE_RESTORES;
-use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_objects::{BucketName, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_service::access::Listed;
 use cairn_service::objects::to_bytes;
 use cairn_service::spare_copies::CopyKeeper;
@@ -351,25 +350,12 @@ impl Advance {
     }
 
     /// Ends a step of the first of two passes. The second pass begins with `state`.
-    async fn into_first_step(
-        self,
-        work: &Work<'_>,
-        objects: &Objects,
-        state: impl Serialize,
-    ) -> Result<Step, S3Error> {
+    fn into_first_step(self, objects: &Objects, state: impl Serialize) -> Result<Step, S3Error> {
         if self.end != End::OfPass {
             return self.into_step(|cursor| cursor);
         }
-        let views = &work.service.path.views;
-        if work.dry_run.is_some() || views.has_level(LEVEL_OF_SAFE_RESTORES).await? {
-            let second = objects.begin();
-            Step::onward(&Pass::Second { second, state }, self.tally)
-        } else if has_progress(&self.tally) {
-            Step::onward(&self.cursor, self.tally)
-        } else {
-            let message = "The job continues when all processes run this release, and the feature level has risen.";
-            Err(S3Error::because(Code::ServiceUnavailable, message))
-        }
+        let second = objects.begin();
+        Step::onward(&Pass::Second { second, state }, self.tally)
     }
 }
 

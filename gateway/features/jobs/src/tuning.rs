@@ -6,8 +6,6 @@ use std::time::Duration;
 pub(crate) const NOTIFY_EVERY: Duration = Duration::from_millis(500);
 /// The time between two looks whether another gateway still delivers the events of a target.
 pub(crate) const NOTIFY_STANDBY: Duration = Duration::from_secs(5);
-/// The time between two looks whether the cluster has reached the feature level of the change log.
-pub(crate) const NOTIFY_LEVEL_EVERY: Duration = Duration::from_secs(30);
 /// The pause after the change log could not be read.
 pub(crate) const NOTIFY_TROUBLE: Duration = Duration::from_secs(5);
 /// The time between two renewals of the position of a target. After a crash, the events of this time arrive twice.

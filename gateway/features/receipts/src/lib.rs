@@ -37,7 +37,6 @@ mod writer;
 
 use std::sync::{Arc, OnceLock};
 
-use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_remote::witnesses::OverHttp;
 use cairn_service::{BucketAccess, Service};
 use cairn_telemetry::Registry;
@@ -110,12 +109,6 @@ impl Receipts {
             service: &self.service,
         }
     }
-}
-
-async fn require_level(service: &Service, refused: &str) -> Result<(), ReceiptError> {
-    let views = &service.path.views;
-    let required = views.require_level(LEVEL_OF_RECEIPTS, "Receipts and witnesses", refused);
-    Ok(required.await?)
 }
 
 /// Returns the generation of the cluster, which rises with each restore.

@@ -77,7 +77,6 @@ impl Receipts {
         enable: &LogSettings,
     ) -> Result<ReceiptLogs, ReceiptError> {
         let service = self.service.as_ref();
-        crate::require_level(service, "enabling receipts").await?;
         for _ in 0..tuning::ATTEMPTS {
             let all = StoredRow::all(service).await?;
             let known = all

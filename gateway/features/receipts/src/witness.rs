@@ -124,7 +124,6 @@ impl Witness<'_> {
     /// A key cannot have this name.
     #[boxed]
     pub async fn enable(&self, new: &NewWitness) -> Result<WitnessReport, ReceiptError> {
-        crate::require_level(self.service, "becoming a witness").await?;
         let row = KeyRow {
             name: new.name.trim().to_owned(),
             id: random_id::<16>(self.service),
@@ -150,7 +149,6 @@ impl Witness<'_> {
     #[boxed]
     pub async fn trust(&self, trust: &TrustLog) -> Result<WitnessedLog, ReceiptError> {
         let key = Verifier::parse(&trust.key, Purpose::Log).map_err(ReceiptError::of_request)?;
-        crate::require_level(self.service, "adding a log to the witness").await?;
         let hash = origin_hash(key.name());
         for _ in 0..tuning::ATTEMPTS {
             let mut stored = match self.log(&hash).await? {

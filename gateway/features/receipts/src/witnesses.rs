@@ -119,7 +119,6 @@ impl Receipts {
     #[boxed]
     pub async fn choose_witnesses(&self, chosen: &Witnesses) -> Result<Witnesses, ReceiptError> {
         let chosen = WitnessesRow::checked(chosen)?;
-        crate::require_level(&self.service, "choosing witnesses").await?;
         let mut stored = self.stored_witnesses().await?;
         if self.service.documents.replace(&mut stored, chosen).await? {
             let policy = stored.document.policy;

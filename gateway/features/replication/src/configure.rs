@@ -29,7 +29,6 @@ use crate::fault::CopyFault;
 use crate::key::rule_headers;
 use crate::line::{Loopback, StoreLine};
 use crate::remote::{self, RemoteBucket, SendPermit};
-use crate::targets::require_replication;
 use crate::{Replicator, tuning, versioning};
 
 /// The content of the test object.
@@ -204,7 +203,7 @@ impl Replicator {
     ///
     /// # Errors
     /// `InvalidRequest` that names the rule and what has failed. `AccessDenied` if the caller may not read the objects or
-    /// use the destination. `NotImplemented` below the feature level of replication, and `ServiceUnavailable`.
+    /// use the destination. `ServiceUnavailable`.
     #[boxed]
     pub async fn put_rules(
         &self,
@@ -212,7 +211,6 @@ impl Replicator {
         access: &BucketPermit,
         rules: Replication,
     ) -> Result<(), S3Error> {
-        require_replication(&self.service, "PutBucketReplication").await?;
         if access.bucket().versioning() != Versioning::Enabled {
             return Err(needs_versioning());
         }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_identity::User;
-use cairn_model::format_version::LEVEL_OF_REPLICATION;
 use cairn_objects::settings::DestinationBucket;
 use cairn_objects::{Code, S3Error};
 use cairn_service::Service;
@@ -117,14 +116,9 @@ impl Replicator {
         drop(self.running.lock().await);
     }
 
-    /// Returns the destinations of all buckets. A cluster below the feature level of replication has none.
+    /// Returns the destinations of all buckets.
     pub(crate) async fn destinations(&self) -> Result<Vec<wire::Destination>, S3Error> {
-        let view = self.service.path.views.has_level(LEVEL_OF_REPLICATION);
-        if view.await? {
-            rows::all(&self.service).await
-        } else {
-            Ok(Vec::new())
-        }
+        rows::all(&self.service).await
     }
 
     /// Returns the way to the destinations of a bucket in the same cluster. The root user of its account writes there.

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use cairn_api::replication::{FailedVersion, FailurePage, PassPurpose, PassReport, RuleReport};
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_REPLICATION;
 use cairn_model::limits;
 use cairn_objects::settings::{Replication, ReplicationRule};
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -172,15 +171,6 @@ impl Replicator {
 
     /// Returns the destinations that the rules of a bucket name.
     pub(crate) async fn named(&self, bucket: u64) -> Result<Vec<DestinationSnapshot>, S3Error> {
-        if !self
-            .service
-            .path
-            .views
-            .has_level(LEVEL_OF_REPLICATION)
-            .await?
-        {
-            return Ok(Vec::new());
-        }
         let mut snapshots = rows::of_bucket(&self.service, bucket).await?;
         snapshots.retain(|snapshot| !snapshot.row.removed);
         Ok(snapshots)

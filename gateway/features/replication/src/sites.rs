@@ -12,7 +12,6 @@ mod precedence;
 
 use std::collections::BTreeSet;
 
-use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_objects::settings::{DestinationBucket, Replication};
 use cairn_objects::{Code, S3Error};
 use cairn_service::replication::RuleScope;
@@ -56,9 +55,6 @@ impl SharedTargets {
 
 impl Replicator {
     pub(crate) async fn shared_targets(&self) -> Result<SharedTargets, S3Error> {
-        if !self.service.path.views.has_level(LEVEL_OF_FAILOVER).await? {
-            return Ok(SharedTargets::default());
-        }
         let shared = self.targets().await?.into_iter().filter(|one| one.shared);
         Ok(SharedTargets {
             names: shared.map(|one| one.name).collect(),

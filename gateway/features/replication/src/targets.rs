@@ -8,11 +8,9 @@ use cairn_api::replication::{MarkedKey, NewReplicationTarget, ReplicationTarget}
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::{LEVEL_OF_FAILOVER, LEVEL_OF_REPLICATION};
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, SecretKey};
 use cairn_remote::s3::{Address, Call, Store, thumbprint};
-use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
@@ -175,7 +173,6 @@ fn info(row: &wire::Target) -> Result<TargetInfo, S3Error> {
 
 impl Replicator {
     async fn target_rows(&self, keys: bool) -> Result<wire::TargetsAnswer, S3Error> {
-        require_replication(&self.service, "using targets").await?;
         let answer = self
             .service
             .path
@@ -252,7 +249,7 @@ impl Replicator {
     /// Returns all targets.
     ///
     /// # Errors
-    /// `NotImplemented` below the feature level of replication, and `ServiceUnavailable`.
+    /// `ServiceUnavailable`.
     #[boxed]
     pub async fn targets(&self) -> Result<Vec<ReplicationTarget>, S3Error> {
         self.target_rows(false)
@@ -274,13 +271,6 @@ impl Replicator {
         request: NewReplicationTarget,
     ) -> Result<ReplicationTarget, TargetError> {
         let mut new = NewTarget::new(name, request);
-        require_replication(&self.service, "adding targets").await?;
-        if new.info.shared {
-            let views = &self.service.path.views;
-            views
-                .require_level(LEVEL_OF_FAILOVER, "Shared targets", "adding one")
-                .await?;
-        }
         new.check()?;
         self.require_released().await?;
         let line = self.connect(&new.info, SecretKey::new(new.secret_key.as_str()));
@@ -325,7 +315,6 @@ impl Replicator {
     /// `NoSuchTarget`, `InUse`, and as [`Replicator::targets`].
     #[boxed]
     pub async fn remove_target(&self, name: &str) -> Result<(), TargetError> {
-        require_replication(&self.service, "removing targets").await?;
         check_name(name).map_err(|_| TargetError::NoSuchTarget)?;
         let target = wire::Target {
             name: name.to_owned(),
@@ -400,7 +389,6 @@ impl Replicator {
         access_key: &str,
         from: Option<String>,
     ) -> Result<(), TargetError> {
-        require_replication(&self.service, "marking access keys").await?;
         from.as_deref()
             .filter(|name| !name.is_empty())
             .map(check_name)
@@ -421,11 +409,4 @@ impl Replicator {
             Err(refused) => Err(error::of_commit(refused).into()),
         }
     }
-}
-
-/// Checks that the cluster has reached the feature level of replication.
-pub(crate) async fn require_replication(service: &Service, refused: &str) -> Result<(), S3Error> {
-    let views = &service.path.views;
-    let required = views.require_level(LEVEL_OF_REPLICATION, "Replication rules", refused);
-    required.await
 }

@@ -4,7 +4,6 @@ use cairn_wire::metadata::entry::Command;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::fakes::keyspace::cluster::ClusterKey;
 use crate::fakes::{Got, Site};
 
 const MAINTENANCE: &str = "/v1/nodes/0000000000000001/maintenance";
@@ -88,19 +87,5 @@ async fn only_the_operator_sees_and_steers_the_repair() {
         (Method::DELETE, MAINTENANCE),
     ] {
         assert_eq!(site.call(method, target, "").await.status, 403, "{target}");
-    }
-}
-
-#[tokio::test]
-async fn changes_need_feature_level_12() {
-    let site = Site::new(2, 1);
-    site.metadata.change_row(&ClusterKey, |row| row.level = 11);
-    for (target, document) in [
-        ("/v1/repair", r#"{"rate":"1MB"}"#),
-        (MAINTENANCE, r#"{"duration":"1h"}"#),
-    ] {
-        let got = call(&site, Method::PUT, target, document).await;
-        assert_eq!(got.status, 501, "{}", got.text());
-        assert!(got.text().contains("need feature level 12"));
     }
 }

@@ -171,8 +171,6 @@ async fn many_keys_take_several_calls() {
         put(&site, &format!("{key:03}"), &[], "").await;
     }
     site.clock.advance(std::time::Duration::from_secs(9));
-    let of_earlier_release = json!({ "to": then, "after": "499", "dry_run": true });
-    assert_eq!(restored(&site, &of_earlier_release).await.0.len(), 5);
     let (first, next) = restored(&site, &json!({ "to": then })).await;
     assert!(first.is_empty(), "all copies precede the deletions");
     let (second, next) = restored(&site, &json!({ "to": then, "after": next })).await;

@@ -7,7 +7,6 @@ use serde_json::json;
 
 use super::policies::allow_bob;
 use crate::fakes::keyspace::change::ChangeKey;
-use crate::fakes::keyspace::cluster::ClusterKey;
 use crate::fakes::{Call, Got, Site};
 
 const KEY: &str = "/bucket/key";
@@ -258,24 +257,4 @@ async fn an_object_that_is_replaced_meanwhile_gets_the_annotation() {
     });
     assert_eq!(put(&site, KEY, "name", "text").await.status, 200);
     assert_eq!(names(&site, KEY).await, "name");
-}
-
-#[tokio::test]
-async fn below_their_feature_level_the_operations_are_refused_with_the_reason() {
-    let site = with_object().await;
-    site.metadata.change_row(&ClusterKey, |row| row.level = 6);
-    let older = site.another_gateway();
-    let list = format!("{KEY}?annotation=");
-    let one = target(KEY, "name");
-    for (method, target, body) in [
-        (Method::PUT, &one, "text"),
-        (Method::GET, &one, ""),
-        (Method::DELETE, &one, ""),
-        (Method::GET, &list, ""),
-    ] {
-        let got = older.call(method, target, body).await;
-        assert_eq!(got.refusal(), (501, "NotImplemented".to_owned()));
-        let message = got.element("Message");
-        assert!(message.contains("feature level 7"), "{message}");
-    }
 }

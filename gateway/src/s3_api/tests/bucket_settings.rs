@@ -9,7 +9,6 @@ use http::{Method, Request};
 
 use crate::app;
 use crate::fakes::keyspace::bucket::{BucketKey, BucketSettingKey, BucketSettingRow};
-use crate::fakes::keyspace::cluster::ClusterKey;
 use crate::fakes::{Fault, Got, Site};
 
 const ORIGIN: (&str, &str) = ("origin", "https://app.example");
@@ -324,47 +323,6 @@ async fn settings_are_sent_again_only_after_a_change() {
         .change_row(&bucket, |row| row.settings = Bytes::from_static(&[9; 12]));
     assert_eq!(preflight(&site, "/bucket", "PUT").await.status, 403);
     assert_eq!(preflight(&site, "/bucket", "HEAD").await.status, 200);
-}
-
-#[tokio::test]
-async fn below_its_feature_level_a_cluster_stores_no_settings() {
-    let site = Site::new(1, 0);
-    site.metadata.change_row(&ClusterKey, |row| row.level = 3);
-    let site = site.with_bucket().await;
-    let put = site.call(Method::PUT, "/bucket?cors", RULES).await;
-    assert_eq!(put.refusal(), refusal(501, "NotImplemented"));
-    assert!(
-        put.element("Message").contains("feature level 4"),
-        "{}",
-        put.text()
-    );
-    assert_eq!(
-        site.call(Method::DELETE, "/bucket?cors", "").await.status,
-        204
-    );
-    // Terraform sends the current value.
-    let before = site.metadata.log().len();
-    for (asked, status) in [("BucketOwnerEnforced", 200), ("ObjectWriter", 501)] {
-        let rule = format!("<Rule><ObjectOwnership>{asked}</ObjectOwnership></Rule>");
-        let controls = format!("<OwnershipControls>{rule}</OwnershipControls>");
-        let target = "/bucket?ownershipControls";
-        let got = site.call(Method::PUT, target, controls).await;
-        assert_eq!(got.status, status, "{asked}");
-    }
-    assert_eq!(site.metadata.log().len(), before);
-    let tags = "<Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags>";
-    let document = format!("<CreateBucketConfiguration>{tags}</CreateBucketConfiguration>");
-    let made = site.call(Method::PUT, "/other", document).await;
-    assert_eq!(made.refusal(), refusal(400, "UnsupportedArgument"));
-    let enforced = [("x-amz-object-ownership", "BucketOwnerEnforced")];
-    let made = site.call_with(Method::PUT, "/other", &enforced, "").await;
-    assert_eq!(made.status, 200, "it is the default");
-    // The level rises while the gateway runs.
-    site.metadata.change_row(&ClusterKey, |row| row.level = 4);
-    assert_eq!(
-        site.call(Method::PUT, "/bucket?cors", RULES).await.status,
-        200
-    );
 }
 
 #[tokio::test]

@@ -1,4 +1,3 @@
-use crate::fakes::keyspace::cluster::ClusterKey;
 use bytes::Bytes;
 use cairn_s3::digest::{Algorithm, Checksum, Digests, Expect};
 use cairn_wire::metadata::Refusal;
@@ -419,10 +418,8 @@ async fn every_write_of_a_part_is_in_the_session_that_wrote_its_chunks() {
 }
 
 #[tokio::test]
-async fn extended_checksums_need_their_feature_level() {
-    let site = Site::new(1, 0);
-    site.metadata.change_row(&ClusterKey, |row| row.level = 25);
-    let site = site.with_bucket().await;
+async fn extended_checksums_are_accepted_by_every_kind_of_write() {
+    let site = Site::new(1, 0).with_bucket().await;
     site.call(Method::PUT, "/bucket/old", "hello").await;
     let part = format!(
         "/bucket/key?partNumber=1&uploadId={}",
@@ -431,18 +428,14 @@ async fn extended_checksums_need_their_feature_level() {
     let value = ("x-amz-checksum-xxhash3", "lVXoVVxi3P0=");
     let algorithm = ("x-amz-checksum-algorithm", "XXHASH3");
     let source = ("x-amz-copy-source", "/bucket/old");
-    for (level, status) in [(25, 501), (26, 200)] {
-        site.metadata
-            .change_row(&ClusterKey, |row| row.level = level);
-        for (method, target, headers, body) in [
-            (Method::PUT, "/bucket/key", vec![value], "hello"),
-            (Method::PUT, part.as_str(), vec![value], "hello"),
-            (Method::PUT, "/bucket/copy", vec![algorithm, source], ""),
-            (Method::POST, "/bucket/key?uploads", vec![algorithm], ""),
-        ] {
-            let got = site.call_with(method, target, &headers, body).await;
-            assert_eq!(got.status, status, "{target}: {}", got.text());
-        }
+    for (method, target, headers, body) in [
+        (Method::PUT, "/bucket/key", vec![value], "hello"),
+        (Method::PUT, part.as_str(), vec![value], "hello"),
+        (Method::PUT, "/bucket/copy", vec![algorithm, source], ""),
+        (Method::POST, "/bucket/key?uploads", vec![algorithm], ""),
+    ] {
+        let got = site.call_with(method, target, &headers, body).await;
+        assert_eq!(got.status, 200, "{target}: {}", got.text());
     }
     let id = create(&site, &[algorithm]).await;
     let etag = upload(&site, &id, 1, "hello").await;

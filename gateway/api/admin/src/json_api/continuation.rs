@@ -8,17 +8,12 @@ use serde::de::DeserializeOwned;
 
 use crate::api_error::ApiError;
 
-/// Earlier releases send and expect a key instead. They take this for the start of the bucket, and so miss no object.
+/// Release 0.5.0 takes a text without this mark for a key.
 const MARK: &str = "\u{1}cairn:";
 
 pub(super) fn write(position: &impl Serialize) -> Result<String, ApiError> {
     let text = serde_json::to_vec(position).map_err(|_| S3Error::new(Code::InternalError))?;
     Ok(format!("{MARK}{}", URL_SAFE_NO_PAD.encode(text)))
-}
-
-/// Returns whether [`write`] has made a text.
-pub(super) fn is_written(text: &str) -> bool {
-    text.starts_with(MARK)
 }
 
 pub(super) fn read<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {

@@ -69,10 +69,10 @@ pub(crate) async fn restore(
         service.check(&access, Intent::List(listing)).await?;
         return Err(refusal.into());
     }
-    let cursor = if continuation::is_written(&after) {
-        continuation::read(&after)?
+    let cursor = if is_first {
+        RestoreCursor::default()
     } else {
-        RestoreCursor::after_key(after, false)
+        continuation::read(&after)?
     };
     let page = service.restore_bucket(&access, &restore, cursor).await?;
     let warning = if is_first {

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_identity::iam::{Directory, DnMapping, Kept as _, Managed};
 use cairn_identity::ldap::{Dn, EntryKind, Ldap, LdapFailure, Member, NO_DIRECTORY};
 use cairn_identity::users::ROOT;
-use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
 use cairn_s3::Timestamp;
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -112,10 +111,6 @@ async fn entry(
 
 /// `POST idp/ldap/policy/attach`
 pub(super) async fn attach(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    let views = &ask.service.path.views;
-    let (what, refused) = ("Policies for LDAP users", "attaching them");
-    let checked = views.require_level(LEVEL_OF_ORGANISATIONS, what, refused);
-    checked.await?;
     associate(ask, Change::Attach).await
 }
 

@@ -24,11 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
 use cairn_objects::{Code, S3Error};
 use cairn_policy::{OperatorAction, Place, Policy, minio};
-use cairn_wire::metadata::{AccountRecord, GetSites};
+use cairn_wire::metadata::AccountRecord;
 
 use super::builtin;
 use super::directory::{Directory, Kept, KeyChange};
@@ -304,12 +302,6 @@ impl Change<'_> {
             }
         }
     }
-
-    /// Returns whether the change protects a further record.
-    fn protects_more(&self) -> bool {
-        let mut after = self.after.records.keys();
-        after.any(|key| !self.before.records.contains_key(key))
-    }
 }
 
 fn without_keys(user: &UserDocument) -> UserDocument {
@@ -324,8 +316,7 @@ fn without_keys(user: &UserDocument) -> UserDocument {
 impl Identities {
     /// Authorizes a change of the root account as far as it concerns administrators. `records` are the changed records.
     /// Returns the grants that make the change a [promotion](super::promotions).
-    #[boxed]
-    pub(super) async fn guard_administrators(
+    pub(super) fn guard_administrators(
         &self,
         origin: &Origin,
         before: &Directory,
@@ -345,49 +336,7 @@ impl Identities {
             );
             return Err(S3Error::because(Code::AccessDenied, message));
         }
-        let promoted = grants_in(after).promoted(&grants_in(before), before, records);
-        if !change.protects_more() {
-            return Ok(promoted);
-        }
-        self.views
-            .require_level(
-                LEVEL_OF_ORGANISATIONS,
-                "Named administrators",
-                "this change",
-            )
-            .await?;
-        match self.site_without_guard().await? {
-            None => Ok(promoted),
-            Some(site) => {
-                let message = format!(
-                    "Named administrators need feature level {LEVEL_OF_ORGANISATIONS} at all sites, and the site {site} has \
-                     not reported it. Upgrade that site, and check with `cairn site list` that it is connected."
-                );
-                Err(S3Error::because(Code::NotImplemented, message))
-            }
-        }
-    }
-
-    /// Returns the name of a site that is not known to protect administrators. Its changes of their records would be merged
-    /// here like any others.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
-    #[boxed]
-    pub async fn site_without_guard(&self) -> Result<Option<String>, S3Error> {
-        let sites = self.metadata.sites(GetSites {}).await;
-        let sites = sites.map_err(error::of_query)?;
-        let Some(progress) = &sites.progress else {
-            return Ok(None);
-        };
-        let guards = |member: u32| {
-            let mut peers = progress.peers.iter();
-            member == progress.member
-                || peers.any(|peer| peer.member == member && peer.level >= LEVEL_OF_ORGANISATIONS)
-        };
-        let mut members = sites.members.iter();
-        let found = members.find(|site| !site.removed && !guards(site.member));
-        Ok(found.map(|site| site.name.clone()))
+        Ok(grants_in(after).promoted(&grants_in(before), before, records))
     }
 
     /// Returns whether the root account has records that grant operator actions.
@@ -396,9 +345,6 @@ impl Identities {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn has_administrators(&self) -> Result<bool, S3Error> {
-        if !self.views.has_level(LEVEL_OF_ORGANISATIONS).await? {
-            return Ok(false);
-        }
         let known = self.account(ROOT).await?;
         Ok(known.is_some_and(|known| !Protected::of(&known.directory).records.is_empty()))
     }

@@ -52,8 +52,6 @@ pub struct Directory {
     pub(crate) key_changes: Vec<KeyChange>,
     /// Who makes these changes.
     pub(super) creator: Creator,
-    /// Whether the changes include an expiry or a service account, which need feature level 23.
-    pub(super) needs_level: bool,
 }
 
 /// The place of a kind of record in a directory.

@@ -122,7 +122,6 @@ impl Directory {
             self.check_creator(&user)?;
             self.creator.check_expiry(expires)?;
         }
-        self.needs_level = true;
         let user = self.edit_user(who)?;
         if user.id == ROOT_ID && !is_listed {
             // The account has had other keys.

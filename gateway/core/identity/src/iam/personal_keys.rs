@@ -219,8 +219,7 @@ impl Identities {
     /// Creates a personal key. The caller is a session of this person, or controls the administrators.
     ///
     /// # Errors
-    /// `AccessDenied`, `ValidationError`, `MalformedPolicyDocument`, `LimitExceeded`, `EntityAlreadyExists`, `NotImplemented`
-    /// below the feature level, and `ServiceUnavailable`.
+    /// `AccessDenied`, `ValidationError`, `MalformedPolicyDocument`, `LimitExceeded`, `EntityAlreadyExists`, and `ServiceUnavailable`.
     #[boxed]
     pub async fn create_personal_key(
         &self,

@@ -68,7 +68,6 @@ impl Directory {
     }
 
     fn revoke_subject(&mut self, subject: &str, now_ms: u64) -> Result<(), IamError> {
-        self.needs_level = true;
         let items = &mut self.edit_root().revoked_subjects;
         let age = |item: &str| parse(item).map_or(0, |(_, time)| now_ms.saturating_sub(time));
         items.retain(|item| age(item) < KEPT_MS);
@@ -97,7 +96,7 @@ impl Identities {
     /// Ends the sessions of the persons with this subject or name, and suspends their keys. A sign-in works again after a minute.
     ///
     /// # Errors
-    /// `AccessDenied`, `ValidationError`, `LimitExceeded`, `NotImplemented` below the feature level, and `ServiceUnavailable`.
+    /// `AccessDenied`, `ValidationError`, `LimitExceeded`, and `ServiceUnavailable`.
     #[boxed]
     pub async fn revoke_subject(&self, origin: &Origin, subject: &str) -> Result<(), IamError> {
         if !(1..=SUBJECT_LEN_MAX).contains(&subject.len()) {

@@ -34,7 +34,8 @@ const OWN_POLICY: &str = "limit:policy";
 /// narrower policy.
 const NO_LIMIT: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}"#;
-/// An inline policy and its name. It stops the service account in releases that do not know parents.
+/// An inline policy and its name. When a copy gets the present form, another site can merge the new parent before the own
+/// policy. It applies this denial meanwhile, so that the service account does not get all permissions of its owner.
 const OLDER_RELEASES: (&str, &str) = (
     "limit:older-releases",
     r#"{"Statement":{"Sid":"NeedsANewerRelease","Effect":"Deny","Action":"*","Resource":"*"}}"#,
@@ -209,7 +210,6 @@ impl Directory {
             ..UserDocument::default()
         };
         user.act_for(&new.owner_id, new.policy.as_deref());
-        self.needs_level = true;
         self.create_user(&user, &new.tags)?;
         let who = Who::Named(user.name);
         let secret_key = String::from_utf8_lossy(new.secret_key.as_bytes());
@@ -239,7 +239,6 @@ impl Directory {
             let mut of_owner = owner.iter().flat_map(|owner| owner.permissions());
             account.copied().contains(permission) || of_owner.any(|own| own == permission)
         };
-        self.needs_level = true;
         let changed = self.edit::<UserDocument>(name)?;
         if account.is_copy() {
             changed.retain_permissions(|one| PolicySet::is_reserved(one) || !is_copied(one));

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::{LEVEL_OF_ACCESS_CONTROL, LEVEL_OF_ORGANISATIONS};
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -129,8 +128,7 @@ impl Identities {
     /// operation runs again if another change came first.
     ///
     /// # Errors
-    /// `AccessDenied`, `NotImplemented` while the cluster is below the feature level of access control, the
-    /// errors of the operation, and `ServiceUnavailable`.
+    /// `AccessDenied`, the errors of the operation, and `ServiceUnavailable`.
     pub async fn administer<T: Send>(
         &self,
         origin: &Origin,
@@ -157,9 +155,6 @@ impl Identities {
         request: &Request,
         operation: &mut (dyn FnMut(&mut Directory) -> Result<(), IamError> + Send),
     ) -> Result<(), IamError> {
-        self.views
-            .require_level(LEVEL_OF_ACCESS_CONTROL, "Users and roles", "IAM")
-            .await?;
         let managed = match account {
             Account::Own => self.managed_account(origin, request).await?,
             Account::Named(_) => None,
@@ -195,8 +190,8 @@ impl Identities {
                 if self.remove_abandoned_marks(&known).await? {
                     continue;
                 }
-                let guard = self.guard_administrators(origin, &known.directory, &changed, &records);
-                let promoted = guard.await?;
+                let promoted =
+                    self.guard_administrators(origin, &known.directory, &changed, &records)?;
                 if !confirmed.covers(&promoted, &known.directory) {
                     // Revocations must not wait behind this change.
                     turn = None;
@@ -421,14 +416,6 @@ impl Identities {
         let targets = difference.targets_if_audited(&records);
         let changes = std::mem::take(&mut changed.key_changes);
         changed.creator = Creator::default();
-        if std::mem::take(&mut changed.needs_level) {
-            let what = "Service accounts, expiries and revocations";
-            let refused = "this change";
-            let level = self
-                .views
-                .require_level(LEVEL_OF_ORGANISATIONS, what, refused);
-            level.await?;
-        }
         let length = length_after(known.length, &known.directory, &changed, &records)?;
         let (keys, removed_keys) = self.key_rows(id, changes).await?;
         self.check_no_leak_returns(&known.directory, &keys, &removed_keys)

@@ -153,7 +153,6 @@ impl Identities {
             policy: converted(&asked.parameters.policy)?,
             ..asked.parameters.clone()
         };
-        self.require_persons().await?;
         let member = match ldap.verify(&asked).await.map_err(unusable)? {
             Verdict::Confirmed(member) => member,
             Verdict::Incorrect => return Err(denied(INCORRECT)),

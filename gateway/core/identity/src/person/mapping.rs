@@ -6,8 +6,6 @@
 use std::sync::{Arc, OnceLock};
 
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
-use cairn_objects::S3Error;
 
 use super::digest;
 use crate::caller::Origin;
@@ -189,7 +187,7 @@ impl Identities {
     /// Lets a provider map claims to policies. A provider that the account `root` lacks is registered.
     ///
     /// # Errors
-    /// `AccessDenied`, `ValidationError`, `EntityAlreadyExists`, `LimitExceeded`, `NotImplemented` below the feature level.
+    /// `AccessDenied`, `ValidationError`, `EntityAlreadyExists`, `LimitExceeded`.
     #[boxed]
     pub async fn map_claims(
         &self,
@@ -198,7 +196,6 @@ impl Identities {
     ) -> Result<(), IamError> {
         trail::target("claim", &mapping.claim);
         trail::target("policy-prefix", &mapping.prefix);
-        self.require_persons().await?;
         let (now_ms, request) = (self.clock.wall(), change_of_provider());
         let changed = self.administer(origin, Account::Named(ROOT), &request, |all| {
             let known = provider_of(all, &mapping.issuer).cloned();
@@ -241,13 +238,6 @@ impl Identities {
             Ok(())
         });
         changed.await
-    }
-
-    /// Fails while a gateway of the cluster may not know persons.
-    pub(crate) async fn require_persons(&self) -> Result<(), S3Error> {
-        let (what, refused) = ("Sign-ins without a role", "this request");
-        let level = LEVEL_OF_ORGANISATIONS;
-        self.views.require_level(level, what, refused).await
     }
 }
 

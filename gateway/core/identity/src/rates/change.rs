@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::LEVEL_OF_ACCESS_CONTROL;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -101,9 +100,6 @@ impl Identities {
             crate::trail::target("access-key", access_key);
         }
         limit.check()?;
-        self.views
-            .require_level(LEVEL_OF_ACCESS_CONTROL, "Rate limits", "setting one")
-            .await?;
         if let Some(access_key) = access_key.filter(|_| limit != RateLimit::default()) {
             self.check_key(account, access_key).await?;
         }

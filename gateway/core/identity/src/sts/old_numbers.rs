@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_UNITED_STORES;
 use cairn_objects::{Code, S3Error};
 use serde::{Deserialize, Serialize};
 
@@ -55,7 +54,7 @@ impl Identities {
                     .iter()
                     .any(|arn| arn.contains(digits))
         };
-        if !contains(SMALL) || !self.views.has_level(LEVEL_OF_UNITED_STORES).await? {
+        if !contains(SMALL) {
             return Ok(false);
         }
         let old: OldNumbers = self.documents.read_or_default(DOCUMENT).await?.document;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
 use cairn_objects::{Code, S3Error};
 use cairn_policy::{Place, Policy, Resource, minio};
 
@@ -35,7 +34,7 @@ impl Identities {
     ///
     /// # Errors
     /// `AccessDenied` for temporary credentials and if a policy denies `sts:AssumeRole`, `ValidationError`,
-    /// `MalformedPolicyDocument`, `PackedPolicyTooLarge`, and `NotImplemented` below feature level 23.
+    /// `MalformedPolicyDocument`, `PackedPolicyTooLarge`.
     #[boxed]
     pub async fn assume_own_identity(
         &self,
@@ -60,11 +59,6 @@ impl Identities {
         self.check_policies(&origin.user.id, &parameters).await?;
         let seconds = seconds.unwrap_or(DURATION_DEFAULT).min(DURATION.1);
         let seconds = user_duration(origin, Some(seconds))?;
-        let (what, refused) = ("Sessions without a role", "AssumeRole without RoleArn");
-        let level = self
-            .views
-            .require_level(LEVEL_OF_ORGANISATIONS, what, refused);
-        level.await?;
         let token = SessionToken {
             parameters: Some(parameters),
             subject: Some(Subject::Own(OwnSession { issuer, policy })),

@@ -41,7 +41,7 @@ impl Identities {
     ///
     /// # Errors
     /// `AccessDenied` for a person without policies, `ValidationError`, `MalformedPolicyDocument`, `PackedPolicyTooLarge`,
-    /// `NotImplemented` below the feature level, and `ServiceUnavailable`.
+    /// and `ServiceUnavailable`.
     #[boxed]
     pub async fn begin_person_session(
         &self,
@@ -49,7 +49,6 @@ impl Identities {
         seconds: Option<u64>,
         mut parameters: SessionParameters,
     ) -> Result<PersonSession, StsError> {
-        self.require_persons().await?;
         self.update_personal_keys(&person)
             .await
             .map_err(|error| match error {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_ORGANISATIONS;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_policy::{Account, Caller, OperatorAction, Place, Policy};
 
@@ -204,13 +203,10 @@ impl Identities {
             claims: session.claims,
         };
         let (arn, id) = (described.arn(owner.account()), described.unique_id());
-        // During an upgrade, the gateways of the older release must still accept the session.
-        let subject = if !described.claims.is_empty()
-            && self.views.has_level(LEVEL_OF_ORGANISATIONS).await?
-        {
-            Subject::RoleWithClaims(described)
-        } else {
+        let subject = if described.claims.is_empty() {
             Subject::Role(described)
+        } else {
+            Subject::RoleWithClaims(described)
         };
         let token = SessionToken {
             parameters: Some(parameters),

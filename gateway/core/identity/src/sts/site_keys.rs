@@ -12,7 +12,6 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_digest::Sha256;
 use cairn_keys::{DataKey, MasterKey, open_encryption_key, open_session, seal_encryption_key};
-use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_objects::{Code, S3Error};
 use cairn_sites::KnownRemovals;
 use cairn_wire::metadata::{GetSites, SharedMember};
@@ -218,9 +217,6 @@ impl Identities {
             read_at: self.clock.monotonic(),
             ..AcceptedKeys::default()
         };
-        if !self.views.has_level(LEVEL_OF_FAILOVER).await? {
-            return Ok(keys);
-        }
         let sites = self
             .metadata
             .sites(GetSites {})

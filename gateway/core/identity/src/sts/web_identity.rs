@@ -209,7 +209,7 @@ impl Identities {
     /// Issues credentials with the policies that a token names. The role in `input` must be a placeholder.
     ///
     /// # Errors
-    /// As [`Identities::assume_role_with_web_identity`], and `NotImplemented` below the feature level.
+    /// As [`Identities::assume_role_with_web_identity`].
     pub async fn sign_in_with_web_identity(
         &self,
         keys: &impl ProviderKeys,

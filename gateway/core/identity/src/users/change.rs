@@ -3,7 +3,6 @@
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
@@ -243,10 +242,7 @@ impl Identities {
         let is_unchanged = known.is_some_and(|known| {
             (&known.access_key, &known.secret_key) == (&user.access_key, &user.secret_key)
         });
-        if is_unchanged
-            || (!user.root && history_of(&user.extra).is_none())
-            || self.cluster().await?.feature_level < LEVEL_OF_SEALED_SECRETS
-        {
+        if is_unchanged || (!user.root && history_of(&user.extra).is_none()) {
             return Ok(());
         }
         let mut history = KeyHistory::read(&user.extra, Some(self.read_master_key().await?));

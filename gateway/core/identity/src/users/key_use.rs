@@ -5,7 +5,6 @@ use std::sync::{Mutex, MutexGuard};
 
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_ACCESS_CONTROL;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
@@ -47,7 +46,7 @@ impl Identities {
         let access_keys: Vec<String> = std::mem::take(&mut *self.key_uses.all())
             .into_iter()
             .collect();
-        if access_keys.is_empty() || !self.views.has_level(LEVEL_OF_ACCESS_CONTROL).await? {
+        if access_keys.is_empty() {
             return Ok(());
         }
         let command = Command::RecordKeyUse(wire::RecordKeyUse { access_keys });

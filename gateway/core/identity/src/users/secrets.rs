@@ -9,7 +9,6 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_keys::{MasterKey, open_user, seal_user};
-use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
 use cairn_objects::{Code, S3Error, SecretKey};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::answer::Answer;
@@ -165,14 +164,11 @@ impl Identities {
         Ok(sealed)
     }
 
-    /// Encrypts the secret key of a user before it is stored. Below [`LEVEL_OF_SEALED_SECRETS`] other processes could
-    /// not read it, so it stays as it is.
+    /// Encrypts the secret key of a user before it is stored.
     pub(crate) async fn seal(&self, mut user: wire::User) -> Result<wire::User, S3Error> {
-        if self.cluster().await?.feature_level >= LEVEL_OF_SEALED_SECRETS {
-            let key = self.read_master_key().await?;
-            let sealed = seal_user(&key, &mut user, self.entropy.as_ref());
-            sealed.map_err(|_| S3Error::new(Code::InternalError))?;
-        }
+        let key = self.read_master_key().await?;
+        let sealed = seal_user(&key, &mut user, self.entropy.as_ref());
+        sealed.map_err(|_| S3Error::new(Code::InternalError))?;
         Ok(user)
     }
 }

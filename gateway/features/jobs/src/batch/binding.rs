@@ -1,8 +1,7 @@
 //! Binds a job to its buckets. A bucket that is deleted and created again has the same name, but other objects.
 
-use cairn_model::format_version::LEVEL_OF_SAFE_RESTORES;
 use cairn_objects::{Code, S3Error};
-use cairn_service::{BucketAccess, Service};
+use cairn_service::BucketAccess;
 use serde::{Deserialize, Serialize};
 
 /// The ID of the bucket with which a job began. A job from below feature level 24 has none.
@@ -11,10 +10,9 @@ use serde::{Deserialize, Serialize};
 pub(super) struct BucketBinding(Option<u64>);
 
 impl BucketBinding {
-    /// Binds a new job, unless an earlier release could take the job over and refuse the field.
-    pub(super) async fn to(service: &Service, access: &BucketAccess) -> Result<Self, S3Error> {
-        let is_known = service.path.views.has_level(LEVEL_OF_SAFE_RESTORES).await?;
-        Ok(Self(is_known.then_some(access.bucket().id)))
+    /// Binds a new job.
+    pub(super) fn to(access: &BucketAccess) -> Self {
+        Self(Some(access.bucket().id))
     }
 
     pub(super) fn is_absent(&self) -> bool {

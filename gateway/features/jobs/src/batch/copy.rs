@@ -548,7 +548,7 @@ impl Specified for Specification {
         from.check_new_prefix(&to.prefix)?;
         let key = ObjectKey::parse(format!("{}key", to.prefix))?;
         let target = self.open_target(service, origin).await?;
-        self.to.bucket_id = BucketBinding::to(service, &target).await?;
+        self.to.bucket_id = BucketBinding::to(&target);
         let tried = self.check_creation(service, &target, &key, None, Attempt::First);
         if tried.await.is_ok() {
             return Ok(());

@@ -58,7 +58,7 @@ impl Specified for Specification {
         {
             Pass::First(cursor) => {
                 let done = advance(work, objects, &deletion(Share::Older), cursor).await?;
-                done.into_first_step(work, objects, ()).await
+                done.into_first_step(objects, ())
             }
             Pass::Second { second, state: () } => {
                 let done = advance(work, objects, &deletion(Share::Newest), second).await?;

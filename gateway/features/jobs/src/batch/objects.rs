@@ -219,7 +219,7 @@ impl Objects {
         origin: &Origin,
     ) -> Result<Bytes, S3Error> {
         let access = self.access(service, origin).await?;
-        self.bucket_id = BucketBinding::to(service, &access).await?;
+        self.bucket_id = BucketBinding::to(&access);
         if let Some(id) = access.snapshot() {
             self.bind_to(&id);
         }

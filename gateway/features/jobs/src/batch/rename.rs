@@ -3,7 +3,6 @@
 use cairn_boxed::boxed;
 use cairn_identity::Origin;
 use cairn_job_runner::{DryRun, Effect, ObjectChange};
-use cairn_model::format_version::LEVEL_OF_ATOMIC_CHANGES;
 use cairn_objects::conditions::{EtagMatch, ReadConditions};
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_service::Service;
@@ -272,7 +271,7 @@ impl Specified for Specification {
         super::step(work, &self.objects, self).await
     }
 
-    async fn check(&mut self, service: &Service, _origin: &Origin) -> Result<(), S3Error> {
+    async fn check(&mut self, _service: &Service, _origin: &Origin) -> Result<(), S3Error> {
         if self.objects.is_list() || self.objects.versions != Versions::Current {
             return Err(invalid(
                 "a move works on the current versions with a prefix",
@@ -285,10 +284,7 @@ impl Specified for Specification {
         if !self.to.prefix.is_empty() {
             ObjectKey::parse(self.to.prefix.clone())?;
         }
-        let views = &service.path.views;
-        views
-            .require_level(LEVEL_OF_ATOMIC_CHANGES, "Renames", "moving objects")
-            .await
+        Ok(())
     }
 }
 

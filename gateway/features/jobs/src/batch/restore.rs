@@ -173,8 +173,7 @@ impl Specification {
             Pass::First(cursor) => {
                 let done = advance(work, objects, &phase(RestoreCursor::default()), cursor).await?;
                 let has_failed = work.failed > 0 || !done.tally.failures.is_empty();
-                done.into_first_step(work, objects, RestoreCursor::of_deletions(has_failed))
-                    .await
+                done.into_first_step(objects, RestoreCursor::of_deletions(has_failed))
             }
             Pass::Second { second, mut state } => {
                 if !work

@@ -13,8 +13,6 @@ use cairn_boxed::boxed;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
 use cairn_data::{error, layout};
-use cairn_identity::Origin;
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_service::access::BucketRequest;
 use cairn_service::spare_copies::CopyKeeper;
@@ -211,14 +209,5 @@ impl Specified for Specification {
             sources: None,
         };
         super::step(work, &self.objects, &only_reading).await
-    }
-
-    async fn check(&mut self, service: &Service, _: &Origin) -> Result<(), S3Error> {
-        if !self.repair {
-            return Ok(());
-        }
-        let (what, refused) = ("Repairs by `verify`", "healing lost objects");
-        let views = &service.path.views;
-        views.require_level(LEVEL_OF_ROUNDS, what, refused).await
     }
 }

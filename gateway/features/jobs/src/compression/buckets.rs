@@ -4,7 +4,6 @@ use cairn_api::compression::BucketCompression;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_COMPRESSION;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
@@ -160,21 +159,11 @@ impl CompressionControl<'_> {
     /// Turns the compression of a bucket on or off. What is compressed stays so.
     ///
     /// # Errors
-    /// `NotImplemented` below the feature level of compression, and as [`Self::compression`].
+    /// As [`Self::compression`].
     #[boxed]
     pub async fn set_compression(&self, bucket: &BucketName, is_on: bool) -> Result<(), S3Error> {
         let service = self.0.service();
         let id = self.bucket_id(bucket).await?;
-        if is_on {
-            let views = &service.path.views;
-            views
-                .require_level(
-                    LEVEL_OF_COMPRESSION,
-                    "Compressed chunks",
-                    "turning compression on",
-                )
-                .await?;
-        }
         let wanted = is_on.then(|| BucketState {
             id,
             name: bucket.as_str().to_owned(),

@@ -14,7 +14,6 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_objects::S3Error;
 use cairn_remote::notifications::LANES;
 use cairn_service::Service;
@@ -135,9 +134,6 @@ impl<'a> Delivery<'a> {
 
     /// Delivers what there is, if no other gateway does. Returns how long to wait before the next turn.
     async fn turn(&mut self) -> Result<Duration, S3Error> {
-        if !self.service.path.views.has_level(LEVEL_OF_VERSIONS).await? {
-            return Ok(tuning::NOTIFY_LEVEL_EVERY);
-        }
         let Some(position) = self.position.clone() else {
             return self.find_position().await;
         };

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use cairn_data::error;
 use cairn_digest::Sha256;
 use cairn_model::RowVersion;
-use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_objects::S3Error;
 use cairn_service::heard_sites::replication_document;
 use cairn_sites::Vector;
@@ -90,9 +89,6 @@ impl Replicator {
     /// Brings the note of this site up to date. Returns whether other sites can be waiting for it.
     pub(crate) async fn write_note(&self) -> Result<bool, S3Error> {
         let service = &self.service;
-        if !service.path.views.has_level(LEVEL_OF_FAILOVER).await? {
-            return Ok(false);
-        }
         let progress = service
             .path
             .metadata

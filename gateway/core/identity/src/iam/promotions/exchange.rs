@@ -7,7 +7,6 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::documents::peer_document;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_SAFE_RESTORES;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::{GetRound, GetSites, ListQueues, QueueName, SharedMember, SitesAnswer};
 use cairn_world::lock;
@@ -67,9 +66,9 @@ impl Obstacle {
             Self::Queued => format!(
                 "changes of users and policies from the site {site} still wait for earlier deletions of objects"
             ),
-            Self::Unconfirmed => format!(
-                "the site {site} does not receive the changes of this site, or is below feature level {LEVEL_OF_SAFE_RESTORES}"
-            ),
+            Self::Unconfirmed => {
+                format!("the site {site} does not receive the changes of this site")
+            }
         };
         let message = format!(
             "Nothing was changed, because {fact}. The change can give operator actions through the {promoted}, and so to \
@@ -136,10 +135,6 @@ impl Identities {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn pending_promotions(&self, peer: u32) -> Result<Vec<String>, S3Error> {
-        // Gateways of earlier releases ignore marks.
-        if !self.views.has_level(LEVEL_OF_SAFE_RESTORES).await? {
-            return Ok(Vec::new());
-        }
         let Some(known) = self.account(ROOT).await? else {
             return Ok(Vec::new());
         };
@@ -204,10 +199,6 @@ impl Identities {
                 settled: BTreeSet::new(),
             });
         };
-        let what = "Promotions of administrators among sites";
-        self.views
-            .require_level(LEVEL_OF_SAFE_RESTORES, what, "this change")
-            .await?;
         let pending = self.records.pending_marks.of(known);
         if pending.len() + promoted.len() > tuning::PROMOTIONS_PENDING {
             let message = "Too many promotions of administrators wait for the other sites. Try again in a minute.";
