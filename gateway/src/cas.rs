@@ -111,7 +111,7 @@ async fn carry_out(
     if route == Route::Token && method == Method::POST {
         return ("CasToken", token::issue(&caller, body).await);
     }
-    let reach = match ChunkReach::of(&caller).await {
+    let reach = match ChunkReach::of(&caller) {
         Ok(reach) => reach,
         Err(refused) => return ("refused", Err(refused)),
     };

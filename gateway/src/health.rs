@@ -358,8 +358,7 @@ async fn ask_leader(inner: Arc<AppState>) -> LeaderReport {
     let both = async { tokio::join!(cluster.read_repair(), status) };
     tokio::select! {
         biased;
-        // A leader that runs 0.1.0 has no state of the repair.
-        (Ok(state), status) = both => LeaderReport::new(&state.unwrap_or_default(), &status),
+        (Ok(state), status) = both => LeaderReport::new(&state, &status),
         () = inner.clock.sleep(tuning::READY_PATIENCE) => LeaderReport::silent(),
     }
 }

@@ -62,20 +62,17 @@ pub(super) struct ChunkReach<'a> {
 }
 
 impl<'a> ChunkReach<'a> {
-    /// Reads the headers. Below the feature level of target leases they have no effect, as in older releases.
+    /// Reads the headers.
     ///
     /// # Errors
     /// 400, and 403 for a confined user who names neither a base nor a target.
-    pub(super) async fn of(caller: &'a Caller) -> Result<Self, JsonError> {
-        let mut base = NamedObject::parse(caller, BASE, &["versionId", "offset"])?;
-        let mut target = NamedObject::parse(caller, TARGET, &[])?;
+    pub(super) fn of(caller: &'a Caller) -> Result<Self, JsonError> {
+        let base = NamedObject::parse(caller, BASE, &["versionId", "offset"])?;
+        let target = NamedObject::parse(caller, TARGET, &[])?;
         let permission = admission::check_permission(caller);
         let is_confined = permission.is_err();
-        let names_object = base.is_some() || target.is_some();
-        if !names_object || !caller.service().has_target_leases().await? {
+        if base.is_none() && target.is_none() {
             permission?;
-            base = None;
-            target = None;
         }
         Ok(Self {
             caller,

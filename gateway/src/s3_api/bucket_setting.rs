@@ -64,7 +64,6 @@ async fn put_notification(call: &Call, document: &[u8]) -> Result<Response, S3Er
         service.delete_setting(access, kind).await?;
         return Ok(bucket_setting::stored(&setting));
     }
-    service.require_notifications().await?;
     let skips = call.head.header("x-amz-skip-destination-validation")?;
     let skips = skips.is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let bucket = access.bucket().name.as_str();

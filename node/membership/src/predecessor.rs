@@ -36,7 +36,7 @@ pub async fn retire(peers: &Peers, control: ClusterControl<'_>) {
 async fn retire_if_rebuilt(node: NodeId, control: ClusterControl<'_>) -> Result<(), ClusterError> {
     let disks = control.read_cluster().await?.disks;
     let repair = control.read_repair().await?;
-    if repair.is_some_and(|repair| is_rebuilt(node, &disks, &repair)) {
+    if is_rebuilt(node, &disks, &repair) {
         // Like the operator's command, this refuses a node that runs, or that unreadable data may need.
         control.lose_node(node.0, LoseNode { force: false }).await?;
         tracing::info!(

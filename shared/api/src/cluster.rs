@@ -61,9 +61,8 @@ pub struct Cluster {
     /// What the store survives. Null before the store is founded.
     pub survival: Option<Survival>,
     /// The failures that the store tolerates now, counting shards, voters and metadata copies. Null before the store is founded.
-    /// Gateways of 0.4.0 and older omit this field.
     pub tolerance: Option<Tolerance>,
-    /// Null if the leader runs 0.1.0 or older.
+    /// The redundancy of the data and the work that is left.
     pub repair: Option<Repair>,
     /// Null before the store is founded.
     pub capacity: Option<Capacity>,
@@ -118,17 +117,16 @@ pub struct Node {
     pub leads: bool,
     /// The time since its last report.
     pub silent_ms: Option<u64>,
-    /// Its program. Only gateways of 0.1.0 and older omit this field.
+    /// Its program.
     pub build: Option<Build>,
-    /// The resources that it uses. Gateways of 0.2.0 and older omit this field.
+    /// The resources that it uses.
     pub process: Option<Process>,
 }
 
 /// The resources that a process uses.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Process {
-    /// `reported`, or `unknown` if the other fields are null: the process is offline, or the process or the responding
-    /// metadata node runs 0.2.0 or older.
+    /// `reported`, or `unknown` if the other fields are null: the process is offline, or has not reported its usage.
     #[schema(value_type = String)]
     pub state: ProcessState,
     /// When the process started, in milliseconds since 1970.
@@ -146,8 +144,7 @@ pub struct Process {
 /// The program that a process runs.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Build {
-    /// `reported` if there is a version. Otherwise `unreported` if the process runs 0.1.0 or older, `away` if it has been
-    /// unresponsive for 10 seconds, or `unknown` if the responding metadata node runs 0.1.0 or older.
+    /// `reported` if there is a version. Otherwise `away` if the process has been unresponsive for 10 seconds, or `unknown`.
     #[schema(value_type = String)]
     pub state: BuildState,
     /// The version.
@@ -165,7 +162,7 @@ pub struct Disk {
     pub node: String,
     /// The zone.
     pub zone: String,
-    /// `ssd`, `hdd` or `unknown`. Only gateways of 0.1.0 and older omit this field.
+    /// `ssd`, `hdd` or `unknown`.
     pub kind: Option<String>,
     /// The partitions that have a slot on the disk, or that move one there.
     pub partitions: usize,
@@ -185,7 +182,7 @@ pub struct Disk {
     pub free: Option<u64>,
     /// The size of its file system.
     pub total: Option<u64>,
-    /// The bytes that shards can use. Nodes of 0.1.0 and older do not report them.
+    /// The bytes that shards can use.
     pub usable: Option<u64>,
     /// What shards use of these bytes.
     pub used: Option<u64>,
@@ -305,8 +302,7 @@ pub struct StopCheck {
     pub verdict: StopVerdict,
     /// Why the node may not be stopped.
     pub reasons: Vec<String>,
-    /// The addresses of the other nodes whose disks were not tested, because these nodes or the metadata leader run 0.4.0 or
-    /// older. A server of those releases omits the field.
+    /// Always empty, because the disks of all other nodes are tested.
     pub untested_nodes: Option<Vec<String>>,
 }
 

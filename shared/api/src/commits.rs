@@ -151,7 +151,7 @@ pub struct CommitResult {
     pub version_id: Option<String>,
     /// Whether the operation has written a delete marker.
     pub delete_marker: bool,
-    /// Whether the new object has replaced another one. Stores below feature level 24 do not report this.
+    /// Whether the new object has replaced another one.
     #[serde(default)]
     pub replaced: Option<bool>,
     /// The position of the operation's first change in the change log.

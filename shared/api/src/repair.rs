@@ -16,7 +16,7 @@ pub struct Repair {
     pub least_spare: Option<i32>,
     /// The chunks that lack shards.
     pub degraded_chunks: Option<u64>,
-    /// The data that waiting cannot bring back. Null while the leader runs 0.2.0.
+    /// The data that waiting cannot bring back.
     pub lost_bytes: Option<u64>,
     /// The missing shards that are being rebuilt.
     pub repair_bytes: Option<u64>,

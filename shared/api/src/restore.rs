@@ -56,7 +56,7 @@ pub struct RestoredKey {
     /// reason.
     #[schema(required)]
     pub error: Option<String>,
-    /// Whether the restored object has replaced another one. Earlier releases do not tell.
+    /// Whether the restored object has replaced another one.
     #[serde(default)]
     pub replaced: Option<bool>,
 }

@@ -25,7 +25,7 @@ pub struct StoreStatus {
 /// A problem and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Problem {
-    /// The kind, such as `disk-failed`. Later releases may add kinds, and 0.4.0 omits this field.
+    /// The kind, such as `disk-failed`. Later releases may add kinds.
     #[serde(default)]
     #[schema(value_type = String)]
     pub kind: ProblemKind,

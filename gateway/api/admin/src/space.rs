@@ -74,7 +74,7 @@ pub(crate) fn report(
         (chunks.is_some_and(|state| state.refuses_objects), "A disk with the metadata is full, so uploads cannot use the free space.".to_owned()),
         (contents.is_sampled, "The division into current objects, older versions and snapshots is estimated from a sample, which grows with further calls.".to_owned()),
         (contents.is_counting || record_bytes.is_none(), "An upgrade has not finished, so the object data and the data awaiting deletion may be too low.".to_owned()),
-        (unmeasured > 0, format!("Disks that are offline or run an older release are not fully included: {unmeasured}.")),
+        (unmeasured > 0, format!("Disks that are offline are not fully included: {unmeasured}.")),
     ];
     let notes = notes
         .into_iter()
@@ -321,19 +321,15 @@ mod tests {
         assert_eq!(sizes(&first), [50, 150, 0, 0, 0, 110, 90, 50, 550, 0]);
         assert_eq!(
             first.holders[8].command.as_deref(),
-            Some(r#"du -xah -d 1 '/mnt/it'\''s 1' "$(stat -c %m '/mnt/it'\''s 1')""#)
+            Some(r#"du -xah -d 1 "/mnt/it's 1" "$(stat -c %m "/mnt/it's 1")""#)
         );
     }
 
     #[test]
-    fn chunks_without_contents_await_deletion_and_an_older_node_is_noted() {
+    fn chunks_without_contents_await_deletion_and_an_unmeasured_disk_is_noted() {
         let found = report(&cluster(None), &contents(50, 0), |_| true);
         assert_eq!(sizes(&found), [100, 0, 0, 0, 0, 510, 90, 50, 550, 0]);
         assert_eq!(found.holders[1].command, None);
-        assert!(
-            found.notes[0].contains("older release"),
-            "{:?}",
-            found.notes
-        );
+        assert!(found.notes[0].contains("offline"), "{:?}", found.notes);
     }
 }

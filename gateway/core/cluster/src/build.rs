@@ -14,25 +14,20 @@ pub enum BuildInfo {
         /// The commit, if the program knows it.
         commit: Option<String>,
     },
-    /// The process runs and does not name its program, as 0.1.0 and older builds do.
-    Unreported,
     /// The process is not heard. It may come back with any program, so its last one is not shown.
     Away,
-    /// The replica that answered runs 0.1.0 or older, and knows the program of no process.
+    /// The process is heard, but its heartbeats name no program.
     Unknown,
 }
 
 impl BuildInfo {
     pub(super) fn of(node: u64, status: &wire::StatusAnswer) -> Self {
-        if status.builds.is_empty() {
-            return Self::Unknown;
-        }
         let is_recent =
             |last: &&wire::NodeBuild| u128::from(last.silent_ms) <= tuning::NODE_SILENT.as_millis();
         let last = status.builds.iter().find(|last| last.node == node);
         match last.filter(is_recent).map(|last| &last.build) {
             None => Self::Away,
-            Some(None) => Self::Unreported,
+            Some(None) => Self::Unknown,
             Some(Some(build)) => Self::Reported {
                 version: build.version.clone(),
                 commit: (!build.commit.is_empty()).then(|| build.commit.clone()),
@@ -71,7 +66,7 @@ mod tests {
         let shown = |commit| BuildInfo::of(NODE, &status(400, commit));
         assert_eq!(shown(Some("1a2b3c4d")), reported(Some("1a2b3c4d")));
         assert_eq!(shown(Some("")), reported(None));
-        assert_eq!(shown(None), BuildInfo::Unreported);
+        assert_eq!(shown(None), BuildInfo::Unknown);
     }
 
     #[test]
@@ -80,11 +75,5 @@ mod tests {
         assert_eq!(BuildInfo::of(NODE, &long_ago), BuildInfo::Away);
         let of_another = status(0, Some("1a2b3c4d"));
         assert_eq!(BuildInfo::of(NODE + 1, &of_another), BuildInfo::Away);
-    }
-
-    #[test]
-    fn the_answer_of_an_old_replica_says_nothing_about_a_process() {
-        let old = wire::StatusAnswer::default();
-        assert_eq!(BuildInfo::of(NODE, &old), BuildInfo::Unknown);
     }
 }

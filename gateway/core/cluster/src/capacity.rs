@@ -266,11 +266,11 @@ mod tests {
     }
 
     #[test]
-    fn the_room_of_older_nodes_is_estimated_and_a_shared_device_counts_once() {
+    fn unreported_room_is_estimated_and_a_shared_device_counts_once() {
         let found = capacity(&wire::DiskStatus {
             total: 4_000,
             free: 2_000,
-            detail: "shares device 8:1 with another directory".to_owned(),
+            shared_device: "8:1".to_owned(),
             ..Default::default()
         });
         assert_eq!(found.room.disks, 4_000);

@@ -2,7 +2,6 @@
 
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_STAMPS;
 use cairn_model::limits;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::metadata as wire;
@@ -53,16 +52,10 @@ impl ClusterControl<'_> {
     /// Changes the limits of the change log.
     ///
     /// # Errors
-    /// `InvalidArgument` for limits that are too high, `NotImplemented` below feature level 8, and
-    /// `ServiceUnavailable`.
+    /// `InvalidArgument` for limits that are too high, and `ServiceUnavailable`.
     #[boxed]
     pub async fn keep_changes(&self, keep: KeepChanges) -> Result<ChangeLogInfo, S3Error> {
         let cluster = self.read_cluster().await?;
-        let what = "Limits of the change log";
-        self.path
-            .views
-            .require_level(LEVEL_OF_STAMPS, what, "choosing them")
-            .await?;
         check("changes", keep.changes, limits::CHANGES_KEPT_HIGHEST)?;
         let longest = limits::CHANGES_KEPT_LONGEST_MS / 1_000;
         check("seconds", keep.seconds, longest)?;

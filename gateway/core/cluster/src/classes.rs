@@ -4,7 +4,6 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::Coding;
-use cairn_model::format_version::{LEVEL_OF_ISOLATION, LEVEL_OF_LIFECYCLE};
 use cairn_objects::storage_class::{self, STANDARD, rank};
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -56,26 +55,16 @@ impl ClusterControl<'_> {
         Ok(cluster.classes.into_iter().filter_map(read).collect())
     }
 
-    /// Gives a storage class a coding of its own, or that of `STANDARD` again. Objects that exist get the coding too,
-    /// except in a cluster without pools below feature level 21.
+    /// Gives a storage class a coding of its own, or that of `STANDARD` again. Objects that exist get the coding too.
     ///
     /// # Errors
-    /// `InvalidStorageClass`, `InvalidArgument` for a coding that does not fit the cluster, `NotImplemented` below the
-    /// feature level of such classes, `ServiceUnavailable`.
+    /// `InvalidStorageClass`, `InvalidArgument` for a coding that does not fit the cluster, `ServiceUnavailable`.
     #[boxed]
     pub async fn set_class_coding(
         &self,
         name: &str,
         coding: Option<Coding>,
     ) -> Result<ClassCoding, S3Error> {
-        self.path
-            .views
-            .require_level(
-                LEVEL_OF_LIFECYCLE,
-                "Erasure-coding schemes of storage classes",
-                "setting one",
-            )
-            .await?;
         let name = storage_class::parse(name)?;
         // A class that is gone can lose its coding.
         if coding.is_some() {
@@ -90,7 +79,6 @@ impl ClusterControl<'_> {
         check(&name, coding, standard)?;
         let command = if cluster.pools.is_empty() {
             if let Some(coding) = coding
-                && cluster.feature_level >= LEVEL_OF_ISOLATION
                 && self.list_followers(&name).await?.class_bytes > 0
             {
                 // The existing objects have to fit.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_POOLS;
 use cairn_model::{Coding, DiskId, NodeId};
 use cairn_objects::S3Error;
 use cairn_objects::storage_class::{self, STANDARD};
@@ -69,8 +68,7 @@ impl ClusterControl<'_> {
     /// Changes the coding of a storage class. New data gets it at once, and a job recodes the rest.
     ///
     /// # Errors
-    /// `InvalidArgument` that says why the disks do not allow it, `InvalidStorageClass`, `NotImplemented` below the
-    /// feature level of pools, `ServiceUnavailable`.
+    /// `InvalidArgument` that says why the disks do not allow it, `InvalidStorageClass`, `ServiceUnavailable`.
     #[boxed]
     pub async fn change_coding(&self, change: &CodingChange) -> Result<PlannedCoding, S3Error> {
         let plan = self.plan_coding(change).await?;
@@ -118,17 +116,6 @@ impl ClusterControl<'_> {
         &self,
         change: &CodingChange,
     ) -> Result<wire::CodingPlan, S3Error> {
-        // There is no view before the first partition table. The leader then checks the level.
-        if !self.read_cluster().await?.partitions.is_empty() {
-            let views = &self.path.views;
-            views
-                .require_level(
-                    LEVEL_OF_POOLS,
-                    "Changes of erasure-coding schemes",
-                    "changing one",
-                )
-                .await?;
-        }
         let storage_class = storage_class::parse(&change.class)?;
         self.check_class(&storage_class).await?;
         let listed = self.list_followers(&storage_class).await?;
@@ -156,17 +143,13 @@ impl ClusterControl<'_> {
     /// Sets the kind of a disk. The data of classes that are bound to another kind moves away from it.
     ///
     /// # Errors
-    /// An obstacle, `NotImplemented` below the feature level of pools, `ServiceUnavailable`.
+    /// An obstacle, `ServiceUnavailable`.
     #[boxed]
     pub async fn set_disk_kind(
         &self,
         disk: DiskId,
         kind: DiskKind,
     ) -> Result<ClusterInfo, ClusterError> {
-        let views = &self.path.views;
-        views
-            .require_level(LEVEL_OF_POOLS, "Kinds of disks", "setting one")
-            .await?;
         check_kind(&self.read_cluster().await?, disk, kind)?;
         let chosen = wire::KindOfDisk {
             disk: Bytes::copy_from_slice(&disk.0),

@@ -53,7 +53,7 @@ pub struct ClusterInfo {
     pub survival: Option<Survival>,
     /// The failures that it tolerates now. Only [`ClusterControl::cluster_info`] counts them.
     pub tolerance: Option<ToleranceInfo>,
-    /// The protection of the data and the work that is left. Unknown if the leader runs 0.1.0 or older.
+    /// The protection of the data and the work that is left. [`ClusterInfo::new`] leaves it out.
     pub repair: Option<RepairInfo>,
     /// How much the cluster can hold. Unknown before it is founded.
     pub capacity: Option<CapacityInfo>,
@@ -138,11 +138,11 @@ pub struct ReportInfo {
     pub free: u64,
     /// The size of its file system in bytes.
     pub total: u64,
-    /// The bytes that shards can use. Nodes of 0.1.0 and older do not report them.
+    /// The bytes that shards can use. Unknown unless its node has opened it.
     pub usable: Option<u64>,
     /// The bytes that shards use of these.
     pub used: u64,
-    /// What else its file system holds. Nodes of 0.4.0 and older do not report that.
+    /// What else its file system holds. Unknown if no node reports the disk.
     pub usage: Option<wire::DiskUsage>,
     /// Its directory on the node.
     pub directory: String,
@@ -163,7 +163,7 @@ impl ClusterControl<'_> {
     pub async fn cluster_info(&self) -> Result<ClusterInfo, S3Error> {
         let cluster = self.read_cluster().await?;
         // A leader that has just started waits for the reports of the nodes before it gives this answer.
-        let repair = self.read_repair().await?;
+        let repair = Some(self.read_repair().await?);
         let status = self.read_status().await?;
         let info = ClusterInfo::with_repair(&cluster, &status, repair.clone());
         let tolerance = info.survival.as_ref().map(|survival| {
@@ -319,7 +319,8 @@ impl DiskInfo {
                 directory: report.directory.clone(),
                 detail: report.detail.clone(),
                 condition: report.condition(),
-                shared_device: reported_device(report),
+                shared_device: Some(report.shared_device.clone())
+                    .filter(|device| !device.is_empty()),
             }),
         }
     }
@@ -328,15 +329,6 @@ impl DiskInfo {
     pub(super) fn shared_device(&self) -> Option<(u64, &str)> {
         Some((self.node, self.report.as_ref()?.shared_device.as_deref()?))
     }
-}
-
-fn reported_device(report: &wire::DiskStatus) -> Option<String> {
-    let device = match report.shared_device.as_str() {
-        // Nodes of 0.3.0 and older name the device only in the remark about a ready disk.
-        "" if report.ready => report.detail.as_str(),
-        device => device,
-    };
-    (!device.is_empty()).then(|| device.to_owned())
 }
 
 /// Returns the number of partitions that have a slot on a disk, or that move one to it.

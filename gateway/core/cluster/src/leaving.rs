@@ -4,7 +4,6 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_model::DiskId;
-use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
@@ -119,7 +118,7 @@ impl ClusterControl<'_> {
     #[boxed]
     pub async fn lose_node(&self, node: u64, lose: LoseNode) -> Result<ClusterInfo, ClusterError> {
         let cluster = self.read_cluster().await?;
-        let repair = self.read_repair().await?.filter(|_| !lose.force);
+        let repair = Some(self.read_repair().await?).filter(|_| !lose.force);
         let status = self.read_status().await?;
         check_loss(node, &cluster, &status, repair.as_ref())?;
         if self
@@ -200,9 +199,6 @@ fn check_loss(
     if status.builds.iter().any(is_heard) || has_disks && !is_silent(row, status) {
         return Err(Obstacle::NodeRuns);
     }
-    if cluster.feature_level < LEVEL_OF_ISOLATION {
-        return Err(Obstacle::NodeLossNeedsLevel);
-    }
     let is_unreadable = |repair: &wire::RepairAnswer| {
         let mut data = repair.protection.iter();
         data.any(|data| data.spare < 0 && !data.is_lost)
@@ -260,9 +256,7 @@ mod tests {
 
     /// Four nodes with a disk each, of which the first has been silent for `silent_ms`.
     fn store(silent_ms: u64) -> (wire::ClusterAnswer, wire::StatusAnswer) {
-        let (mut cluster, mut status) =
-            crate::survival::tests::store("node", &["a", "b", "c", "d"]);
-        cluster.feature_level = LEVEL_OF_ISOLATION;
+        let (cluster, mut status) = crate::survival::tests::store("node", &["a", "b", "c", "d"]);
         if let Some(first) = status.nodes.first_mut() {
             first.silent_ms = silent_ms;
         }

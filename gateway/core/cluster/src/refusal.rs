@@ -97,12 +97,6 @@ pub enum Obstacle {
         the node or its disks back. `cairn admin node lost {0:016x} --force` abandons that data permanently."
     )]
     DataMayNeedNode(u64),
-    /// The cluster is below the feature level of lost nodes.
-    #[error(
-        "Declaring a node lost needs feature level 21. Run `cairn admin disk lost` for each of its disks, and \
-        `cairn admin node remove` once they are no longer listed."
-    )]
-    NodeLossNeedsLevel,
     /// The node has no disks that a maintenance could concern.
     #[error(
         "The node has no disks, so it needs no maintenance: nothing is rebuilt while it is offline."

@@ -2,14 +2,13 @@
 
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_data::metadata::QueryError;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_placement::amounts::{duration, rate, size};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Remedy;
 
-use super::info::{DiskInfo, NodeInfo};
+use super::info::{ClusterInfo, DiskInfo, NodeInfo};
 use super::survival::DiskPlaces;
 use crate::ClusterControl;
 
@@ -67,31 +66,26 @@ pub struct MaintenanceInfo {
 }
 
 impl ClusterControl<'_> {
-    /// Reads the state of the repair. Returns `None` if the leader runs a release that does not know it.
+    /// Reads the state of the repair.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
-    pub async fn read_repair(&self) -> Result<Option<wire::RepairAnswer>, S3Error> {
-        match self.path.metadata.repair(wire::GetRepair {}).await {
-            Ok(answer) => Ok(Some(answer)),
-            Err(QueryError::Protocol(_)) => Ok(None),
-            Err(error) => Err(error::of_query(error)),
-        }
+    pub async fn read_repair(&self) -> Result<wire::RepairAnswer, S3Error> {
+        let answer = self.path.metadata.repair(wire::GetRepair {});
+        answer.await.map_err(error::of_query)
     }
 
     /// Describes the repair.
     ///
     /// # Errors
-    /// `NotImplemented` if the leader runs an older release, and `ServiceUnavailable`.
+    /// `ServiceUnavailable`.
     #[boxed]
     pub async fn repair_info(&self) -> Result<RepairInfo, S3Error> {
-        self.cluster_info().await?.repair.ok_or_else(|| {
-            S3Error::not_implemented(
-                "The metadata leader runs 0.1.0 or older. `cairn admin cluster` shows what it knows about \
-                 missing shards. Until it is upgraded, the repair status",
-            )
-        })
+        let cluster = self.read_cluster().await?;
+        let state = self.read_repair().await?;
+        let info = ClusterInfo::new(&cluster, &self.read_status().await?);
+        Ok(RepairInfo::new(state, &cluster, &info.nodes, &info.disks))
     }
 }
 

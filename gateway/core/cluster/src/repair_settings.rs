@@ -2,7 +2,6 @@
 
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_placement::amounts;
@@ -59,13 +58,10 @@ impl ClusterControl<'_> {
     /// Changes the settings of the repair.
     ///
     /// # Errors
-    /// `InvalidArgument`, `NotImplemented` below feature level 12, and `ServiceUnavailable`.
+    /// `InvalidArgument`, and `ServiceUnavailable`.
     #[boxed]
     pub async fn change_repair(&self, change: RepairChange) -> Result<RepairInfo, S3Error> {
         let command = Command::PutRepairSettings(change.command()?);
-        let views = &self.path.views;
-        let level = views.require_level(LEVEL_OF_GROWTH, "Repair settings", "changing them");
-        level.await?;
         let session = self.enter().await?;
         session.propose(command).await.map_err(error::of_commit)?;
         self.repair_info().await
@@ -74,7 +70,7 @@ impl ClusterControl<'_> {
     /// Announces that the disks of a node may be silent for `seconds` from now. `None` ends the maintenance.
     ///
     /// # Errors
-    /// An [`Obstacle`], `InvalidArgument`, `NotImplemented` below feature level 12, and `ServiceUnavailable`.
+    /// An [`Obstacle`], `InvalidArgument`, and `ServiceUnavailable`.
     #[boxed]
     pub async fn announce_maintenance(
         &self,
@@ -85,10 +81,6 @@ impl ClusterControl<'_> {
             Some(seconds) => millis("A maintenance window", seconds, DURATION_MS_MIN)?,
             None => 0,
         };
-        let views = &self.path.views;
-        let what = "Maintenance windows";
-        let level = views.require_level(LEVEL_OF_GROWTH, what, "setting one");
-        level.await?;
         let cluster = self.read_cluster().await?;
         let is_member = cluster.nodes.iter().any(|row| row.node == node);
         if is_member && cluster.disks.iter().all(|disk| disk.node != node) {

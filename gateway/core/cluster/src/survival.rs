@@ -618,7 +618,7 @@ pub(super) mod tests {
     fn directories_that_share_a_device_are_listed_together() {
         let mut store = store("disk", &[]);
         for node in &mut store.1.nodes[..2] {
-            node.disks[0].detail = "shares device 8:1 with another directory".to_owned();
+            node.disks[0].shared_device = "8:1".to_owned();
         }
         assert_eq!(survival(&store).shared, [["/srv/d1", "/srv/d2"]]);
     }

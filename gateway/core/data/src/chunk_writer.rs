@@ -21,7 +21,6 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use cairn_digest::{Chain, sha256};
 use cairn_erasure::{Stripe, StripeEncoder};
-use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::frame_index::FrameIndex;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256};
 use cairn_placement::{PartitionRow, Writable};
@@ -551,7 +550,7 @@ fn taking_part(lanes: &[Lane]) -> Vec<DiskId> {
 
 /// Marks the session if a chunk with shards on the `present` disks would not survive the loss of a node.
 async fn note_degraded(session: &Entered, rule: &AckRule, present: &[DiskId]) {
-    if rule.view.feature_level >= LEVEL_OF_ISOLATION && rule.depends_on_a_node(present) {
+    if rule.depends_on_a_node(present) {
         Box::pin(session.mark_degraded()).await;
     }
 }

@@ -12,76 +12,44 @@
 use bytes::Bytes;
 use cairn_digest::{Sha256, hmac_sha256};
 use cairn_model::digest_kind::{DigestKind, PieceKind, PieceRun};
-use cairn_model::format_version::LEVEL_OF_DIGEST_KINDS;
 use cairn_model::limits::CHUNK_LEN_DEFAULT;
 
 use crate::stored_form::StoredForm;
-use crate::view::View;
 
-/// The form of digests that the voters of a cluster accept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DigestFormat {
-    /// The hash alone. An encrypted body has the SHA-256 of its bytes, if the client has sent it.
-    Bare,
-    /// The hash and its [kind](cairn_model::digest_kind).
-    WithKind,
+fn stored(hash: &[u8], kind: &DigestKind) -> Bytes {
+    kind.stored(hash).into()
 }
 
-impl DigestFormat {
-    /// Returns the format of a cluster. An old view does no harm, because bare digests stay valid.
-    #[must_use]
-    pub fn of(view: &View) -> Self {
-        if view.feature_level >= LEVEL_OF_DIGEST_KINDS {
-            Self::WithKind
-        } else {
-            Self::Bare
+/// Returns the digest of a body from the SHA-256 of all its bytes, or nothing without it.
+pub(crate) fn of_body(form: &StoredForm, sha256: Option<cairn_model::Sha256>) -> Bytes {
+    match (form, sha256) {
+        (_, None) => Bytes::new(),
+        (StoredForm::Encrypted(cipher), Some(sha256)) => {
+            let salted = hmac_sha256(&cipher.digest_salt(), &sha256.0);
+            stored(&salted, &DigestKind::Whole(PieceKind::Salted))
+        }
+        (StoredForm::Plain, Some(sha256)) => {
+            stored(&sha256.0, &DigestKind::Whole(PieceKind::Bytes))
         }
     }
+}
 
-    fn stored(self, hash: &[u8], kind: &DigestKind) -> Bytes {
-        match self {
-            Self::Bare => Bytes::copy_from_slice(hash),
-            Self::WithKind => kind.stored(hash).into(),
-        }
+/// Returns the digest of a content that consists of whole chunks with these SHA-256s and lengths.
+#[must_use]
+pub fn of_chunks<H: AsRef<[u8]>>(chunks: impl Iterator<Item = (H, u64)> + Clone) -> Bytes {
+    let of_bytes = DigestKind::Whole(PieceKind::Bytes);
+    let mut first = chunks.clone();
+    match (first.next(), first.next()) {
+        (None, _) => return stored(&Sha256::of(b""), &of_bytes),
+        (Some((only, _)), None) => return stored(only.as_ref(), &of_bytes),
+        (Some(_), Some(_)) => {}
     }
-
-    /// Returns whether a body needs the SHA-256 of all its bytes, because the names of its chunks say nothing about them.
-    pub(crate) fn salts(self, form: &StoredForm) -> bool {
-        self == Self::WithKind && !form.is_plain()
-    }
-
-    /// Returns the digest of a body from the SHA-256 of all its bytes, or nothing without it.
-    pub(crate) fn of_body(self, form: &StoredForm, sha256: Option<cairn_model::Sha256>) -> Bytes {
-        match (form, sha256) {
-            (_, None) => Bytes::new(),
-            (StoredForm::Encrypted(cipher), Some(sha256)) if self.salts(form) => {
-                let salted = hmac_sha256(&cipher.digest_salt(), &sha256.0);
-                self.stored(&salted, &DigestKind::Whole(PieceKind::Salted))
-            }
-            (_, Some(sha256)) => self.stored(&sha256.0, &DigestKind::Whole(PieceKind::Bytes)),
-        }
-    }
-
-    /// Returns the digest of a content that consists of whole chunks with these SHA-256s and lengths.
-    #[must_use]
-    pub fn of_chunks<H: AsRef<[u8]>>(
-        self,
-        chunks: impl Iterator<Item = (H, u64)> + Clone,
-    ) -> Bytes {
-        let of_bytes = DigestKind::Whole(PieceKind::Bytes);
-        let mut first = chunks.clone();
-        match (first.next(), first.next()) {
-            (None, _) => return self.stored(&Sha256::of(b""), &of_bytes),
-            (Some((only, _)), None) => return self.stored(only.as_ref(), &of_bytes),
-            (Some(_), Some(_)) => {}
-        }
-        let mut hash = Sha256::new();
-        chunks.clone().for_each(|(name, _)| hash.update(name));
-        let hash: [u8; 32] = hash.finish();
-        let runs = PieceRun::join(chunks.map(|(_, length)| (PieceKind::Bytes, Some(length))));
-        let kind = runs.map_or(DigestKind::Whole(PieceKind::Chunks), DigestKind::List);
-        self.stored(&hash, &kind)
-    }
+    let mut hash = Sha256::new();
+    chunks.clone().for_each(|(name, _)| hash.update(name));
+    let hash: [u8; 32] = hash.finish();
+    let runs = PieceRun::join(chunks.map(|(_, length)| (PieceKind::Bytes, Some(length))));
+    let kind = runs.map_or(DigestKind::Whole(PieceKind::Chunks), DigestKind::List);
+    stored(&hash, &kind)
 }
 
 /// The digest that an upload of some bytes would get. A copied range needs it, because nobody who has only the bytes knows
@@ -108,10 +76,10 @@ impl UploadDigest {
 
     /// Returns the digest.
     #[must_use]
-    pub fn finish(self, format: DigestFormat) -> Bytes {
+    pub fn finish(self) -> Bytes {
         let length = self.chunk.length();
         let complete = self.complete.iter().map(|name| (*name, CHUNK_LEN_DEFAULT));
-        format.of_chunks(complete.chain([(self.chunk.finish(), length)]))
+        of_chunks(complete.chain([(self.chunk.finish(), length)]))
     }
 }
 
@@ -130,13 +98,13 @@ mod tests {
             }
             let named = |piece: &[u8]| (Sha256::of(piece), piece.len() as u64);
             let chunks: Vec<([u8; 32], u64)> = bytes.chunks(chunk).map(named).collect();
-            let expected = DigestFormat::WithKind.of_chunks(chunks.into_iter());
-            assert_eq!(digest.finish(DigestFormat::WithKind), expected, "{length}");
+            let expected = of_chunks(chunks.into_iter());
+            assert_eq!(digest.finish(), expected, "{length}");
         }
     }
 
     #[test]
-    fn a_kind_follows_the_digest_that_older_voters_get() {
+    fn a_kind_follows_the_hash() {
         let chunks = [([1; 32], 7), ([2; 32], 7)];
         let both = Sha256::of([[1; 32], [2; 32]].concat());
         for (count, hash, kind) in [
@@ -144,10 +112,8 @@ mod tests {
             (1, [1; 32], "bytes"),
             (2, both, "list:2x7b"),
         ] {
-            let digest = |format: DigestFormat| format.of_chunks(chunks.into_iter().take(count));
-            assert_eq!(digest(DigestFormat::Bare), hash[..]);
             assert_eq!(
-                digest(DigestFormat::WithKind),
+                of_chunks(chunks.into_iter().take(count)),
                 [&hash[..], kind.as_bytes()].concat()
             );
         }

@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use serde::Serialize;
@@ -18,7 +17,6 @@ use serde::de::DeserializeOwned;
 
 use crate::metadata::Metadata;
 use crate::session::Sessions;
-use crate::view::Views;
 use crate::{error, reader_row};
 
 /// How often an unconditional change is tried. A background job may update the same document at that moment.
@@ -74,17 +72,15 @@ fn parse<T: DeserializeOwned>(name: &str, document: &[u8]) -> Result<T, S3Error>
 #[derive(Debug)]
 pub struct DocumentStore {
     metadata: Metadata,
-    views: Arc<Views>,
     sessions: Arc<Sessions>,
 }
 
 impl DocumentStore {
     /// Creates the store. It caches nothing.
     #[must_use]
-    pub fn new(metadata: &Metadata, views: &Arc<Views>, sessions: &Arc<Sessions>) -> Self {
+    pub fn new(metadata: &Metadata, sessions: &Arc<Sessions>) -> Self {
         Self {
             metadata: metadata.clone(),
-            views: Arc::clone(views),
             sessions: Arc::clone(sessions),
         }
     }
@@ -133,7 +129,7 @@ impl DocumentStore {
         })
     }
 
-    /// Reads all documents whose names have a prefix. Below the feature level of receipts it finds none.
+    /// Reads all documents whose names have a prefix.
     ///
     /// # Errors
     /// As [`DocumentStore::read`].
@@ -142,7 +138,7 @@ impl DocumentStore {
         prefix: &str,
     ) -> Result<Vec<StoredDocument<T>>, S3Error> {
         let mut all: Vec<StoredDocument<T>> = Vec::new();
-        let mut has_more = self.views.has_level(LEVEL_OF_RECEIPTS).await?;
+        let mut has_more = true;
         while has_more {
             let query = wire::ListReaders {
                 prefix: prefix.to_owned(),
@@ -219,7 +215,7 @@ impl DocumentStore {
         Err(S3Error::new(Code::OperationAborted))
     }
 
-    /// Deletes a document, unless somebody has changed it since it was read. It needs the feature level of receipts.
+    /// Deletes a document, unless somebody has changed it since it was read.
     pub async fn delete<T>(&self, stored: &StoredDocument<T>) -> Result<(), S3Error> {
         reader_row::delete(&self.sessions, &stored.name, &stored.revision).await
     }

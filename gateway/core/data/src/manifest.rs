@@ -13,7 +13,7 @@ use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::entry::Command;
 use prost::Message;
 
-use crate::content_digest::DigestFormat;
+use crate::content_digest;
 use crate::layout::{ChunkRun, Layout, Run};
 use crate::metadata::{CommitError, QueryError};
 use crate::session::Entered;
@@ -111,7 +111,6 @@ pub async fn refer(
     stamp: Incarnation,
     bucket: u64,
     mut layout: Layout,
-    digests: DigestFormat,
 ) -> Result<Option<Referred>, ReferError> {
     let mut staged = Staged::new(stamp);
     let mut staging = Staging::new(session, bucket, &mut staged);
@@ -142,8 +141,9 @@ pub async fn refer(
         return Ok(None);
     }
     let as_uploaded = as_uploaded.filter(|_| inline_len == 0);
-    let digest = as_uploaded
-        .map(|chunks| digests.of_chunks(chunks.iter().map(|run| (run.chunk.sha256.0, run.length))));
+    let digest = as_uploaded.map(|chunks| {
+        content_digest::of_chunks(chunks.iter().map(|run| (run.chunk.sha256.0, run.length)))
+    });
     Ok(Some(Referred {
         page: staging.page,
         staged,

@@ -225,9 +225,9 @@ queries! {
     sessions(GetSessions) -> Sessions: wire::SessionsAnswer;
     /// Returns the latest status reports of the nodes.
     status(GetStatus) -> Status: wire::StatusAnswer;
-    /// Returns the protection of the data and the work that is left. A leader of 0.1.0 refuses this query.
+    /// Returns the protection of the data and the work that is left.
     repair(GetRepair) -> Repair: wire::RepairAnswer;
-    /// Returns whether the cluster can do without a node. A leader of 0.2.0 refuses this query.
+    /// Returns whether the cluster can do without a node.
     check_stop(CheckStop) -> Stop: wire::StopAnswer;
     /// Returns what another coding would mean, and the command that sets it.
     plan_coding(PlanCoding) -> CodingPlan: wire::CodingPlan;
@@ -327,7 +327,7 @@ queries! {
     usage(GetUsage) -> Usage: wire::UsageAnswer;
     /// Returns a page of all buckets or accounts with their usage and quotas.
     usages(ListUsage) -> UsagePage: wire::UsagePage;
-    /// Returns the next target leases of an account. Leaders up to 0.4.0 refuse this query.
+    /// Returns the next target leases of an account.
     target_leases(FindTargetLeases) -> TargetLeases: wire::FoundTargetLeases;
     /// Returns pages of a manifest.
     pages(GetPages) -> Pages: wire::PagesAnswer;

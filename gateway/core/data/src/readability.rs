@@ -79,11 +79,7 @@ impl DataPath {
         if listed.chunks.is_empty() && !self.views.get().await?.has_lost_disks() {
             return Ok(false);
         }
-        let state = match self.metadata.repair(wire::GetRepair {}).await {
-            // The leader runs 0.1.0.
-            Err(QueryError::Protocol(_)) => return Ok(true),
-            state => state?,
-        };
+        let state = self.metadata.repair(wire::GetRepair {}).await?;
         let unverified = state.unverified_chunks.unwrap_or(state.degraded_chunks);
         Ok(state.counting || unverified > 0 || state.least_spare.is_some_and(i32::is_negative))
     }

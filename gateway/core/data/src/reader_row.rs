@@ -37,7 +37,7 @@ pub async fn put(
     propose(sessions, command).await
 }
 
-/// Deletes the row of a reader, unless it has another revision than `known`. It needs the feature level of receipts.
+/// Deletes the row of a reader, unless it has another revision than `known`.
 ///
 /// # Errors
 /// As [`put`].

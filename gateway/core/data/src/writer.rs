@@ -40,7 +40,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use self::admission::Admitted;
 use self::intake::{Intake, Step};
 use crate::chunk_writer::{ChunkDigests, ChunkWriter, one_stripe};
-use crate::content_digest::DigestFormat;
+use crate::content_digest;
 use crate::hashing::{BodyHashes, Urgency};
 use crate::manifest::{self, Staged};
 use crate::memory::{StepMemory, UploadRoom, shard_memory, stripe_memory};
@@ -150,7 +150,6 @@ struct Destination {
     /// The pool in whose queue the chunks wait.
     pool: u8,
     form: StoredForm,
-    digests: DigestFormat,
 }
 
 impl Destination {
@@ -177,9 +176,8 @@ pub async fn write<S: Source>(
     form: StoredForm,
     source: S,
 ) -> Result<(Entered, Written, S::Proof), WriteError> {
-    let digests = DigestFormat::of(path.views.get().await?.as_ref());
     if form.stored_len(source.length()) <= limits::INLINE_LEN_MAX {
-        let (written, proof) = inline(path, form, digests, source).await?;
+        let (written, proof) = inline(path, form, source).await?;
         return Ok((session, written, proof));
     }
     let placement = path.views.get().await?.placement(class);
@@ -191,12 +189,11 @@ pub async fn write<S: Source>(
         coding: placement.coding,
         pool: placement.pool,
         form: form.clone(),
-        digests,
     };
     // Boxed, so that the futures of small requests have no room for it. They are moved several times.
     let chunks = Box::pin(chunks(path, session, destination, source));
     let (sealed, crc64nvme, proof) = chunks.await?;
-    let (session, written) = sealed.gather(&form, digests, crc64nvme);
+    let (session, written) = sealed.gather(&form, crc64nvme);
     Ok((session, written, proof))
 }
 
@@ -233,7 +230,6 @@ pub async fn write_chunk_for_class<S: Source>(
         coding: placement.coding,
         pool: placement.pool,
         form: StoredForm::Plain,
-        digests: DigestFormat::Bare,
     };
     let (sealed, _, proof) = chunks(path, session.clone(), destination, source).await?;
     match <[wire::ExtentWrite; 1]>::try_from(sealed.extents) {
@@ -261,7 +257,7 @@ async fn chunks<S: Source>(
     let hash = !(destination.form.is_plain() && source.makes_sha256());
     let is_encrypted = !destination.form.is_plain();
     let mut intake = Intake::new(path, destination.form.clone(), length);
-    intake.begin_body(&source, destination.digests);
+    intake.begin_body(&source);
     intake.begin_chunk(hash);
     let body = (&mut intake, &mut source);
     let (step, _room) = read_stripe(path, &destination, body).await?;
@@ -354,7 +350,6 @@ fn unfinished_segment<S: Source>(form: &StoredForm, source: &S) -> u64 {
 async fn inline<S: Source>(
     path: &Arc<DataPath>,
     form: StoredForm,
-    digests: DigestFormat,
     mut source: S,
 ) -> Result<(Written, S::Proof), WriteError> {
     let length = source.length();
@@ -363,7 +358,7 @@ async fn inline<S: Source>(
     // The digest of the content is computed in one loop with the MD5, which takes hardly longer than that alone.
     let hash = form.is_plain() && !source.makes_sha256();
     let mut intake = Intake::new(path, form.clone(), length);
-    intake.begin_body(&source, digests);
+    intake.begin_body(&source);
     intake.begin_chunk(hash);
     let step = intake.read(&mut source, length).await?;
     let stored = step.stored.clone();
@@ -372,7 +367,7 @@ async fn inline<S: Source>(
     if hash {
         sha256 = Some(intake.end_chunk(None)?.sha256.finish(stored_len).await?);
     }
-    let digest = digests.of_body(&form, intake.end_body(sha256).await?);
+    let digest = content_digest::of_body(&form, intake.end_body(sha256).await?);
     let written = Written {
         digest,
         body,
@@ -396,19 +391,14 @@ struct Sealed {
 }
 
 impl Sealed {
-    fn gather(
-        mut self,
-        form: &StoredForm,
-        digests: DigestFormat,
-        crc64nvme: u64,
-    ) -> (Entered, Written) {
+    fn gather(mut self, form: &StoredForm, crc64nvme: u64) -> (Entered, Written) {
         let lengths = self.extents.iter().map(|extent| u64::from(extent.length));
         let length = form.body_len(lengths.sum());
         let digest = if form.is_plain() {
             let chunks = self.extents.iter();
-            digests.of_chunks(chunks.map(|extent| (&extent.sha256, extent.length.into())))
+            content_digest::of_chunks(chunks.map(|extent| (&extent.sha256, extent.length.into())))
         } else {
-            digests.of_body(form, self.sha256)
+            content_digest::of_body(form, self.sha256)
         };
         let stored = match self.staged {
             None => Stored::Chunks(self.extents),
@@ -461,7 +451,7 @@ impl BodyTask {
         mut self,
         mut source: S,
     ) -> Result<(Sealed, u64, S::Proof), WriteError> {
-        self.intake.begin_body(&source, self.destination.digests);
+        self.intake.begin_body(&source);
         match self.feed(&mut source).await {
             Ok(()) => {}
             Err(FeedError::Write(error)) => return Err(error),

@@ -66,7 +66,7 @@ use crate::users::{KeyUses, KnownKey};
 #[derive(Debug)]
 pub struct Identities {
     metadata: Metadata,
-    /// The view of the cluster, which has its feature level.
+    /// The view of the cluster.
     views: Arc<Views>,
     sessions: Arc<Sessions>,
     documents: DocumentStore,
@@ -113,7 +113,7 @@ impl Identities {
         entropy: Arc<dyn Entropy>,
     ) -> Self {
         Self {
-            documents: DocumentStore::new(&metadata, &views, &sessions),
+            documents: DocumentStore::new(&metadata, &sessions),
             metadata,
             views,
             sessions,

@@ -12,7 +12,6 @@ use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause};
 use cairn_data::session::Entered;
 use cairn_identity::{OperatorAction, Origin};
-use cairn_model::format_version::LEVEL_OF_JOBS;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_policy::Resource;
@@ -161,7 +160,6 @@ impl Jobs {
     /// `Invalid`, `NameTaken`, `TooMany`; `AccessDenied` without `s3:CreateJob`, and those of [`Kind::prepare`].
     #[boxed]
     pub async fn submit(&self, origin: &Origin, new: NewJob) -> Result<JobInfo, JobError> {
-        self.require_jobs().await?;
         let submitter = Submitter::of(origin)?;
         let kinds: Vec<&str> = self.submitted_kinds().collect();
         let known = self.kind(&new.kind);
@@ -393,11 +391,7 @@ impl Jobs {
 
     /// Returns the jobs that a caller without an operator action sees, or all jobs.
     async fn list_for(&self, caller: Option<&Origin>) -> Result<Vec<JobInfo>, JobError> {
-        let mut jobs = if self.service.path.views.has_level(LEVEL_OF_JOBS).await? {
-            rows::all(&self.service, false).await?
-        } else {
-            Vec::new()
-        };
+        let mut jobs = rows::all(&self.service, false).await?;
         jobs.sort_by_key(|job| std::cmp::Reverse(job.submitted_ms));
         let mut listed = if caller.is_none() {
             self.system_jobs(&jobs).await?
@@ -593,7 +587,6 @@ impl Jobs {
     }
 
     async fn stored_job(&self, name: &str) -> Result<(wire::Job, Order), JobError> {
-        self.require_jobs().await?;
         let job = rows::one(&self.service, name)
             .await?
             .ok_or(JobError::NoSuchJob)?;
@@ -634,14 +627,6 @@ impl Jobs {
             return Err(JobError::NotNow(UNRELEASED));
         }
         Ok(())
-    }
-
-    pub(super) async fn require_jobs(&self) -> Result<(), S3Error> {
-        self.service
-            .path
-            .views
-            .require_level(LEVEL_OF_JOBS, "Jobs", "submitting one")
-            .await
     }
 }
 

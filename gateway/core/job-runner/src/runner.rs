@@ -8,7 +8,6 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Lease;
-use cairn_model::format_version::LEVEL_OF_JOBS;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_telemetry::Registry;
@@ -154,30 +153,22 @@ impl Jobs {
         loop {
             let looked = self.look_for_jobs(&mut has_permanent, found).await;
             status.end_with(&looked);
-            let pause = match looked {
-                Ok(true) => tuning::JOBS_EVERY,
-                Ok(false) => tuning::JOBS_LEVEL_EVERY,
-                Err(error) => {
-                    tracing::debug!(%error, "the jobs cannot be read now");
-                    tuning::JOBS_EVERY
-                }
-            };
+            if let Err(error) = looked {
+                tracing::debug!(%error, "the jobs cannot be read now");
+            }
             tokio::select! {
-                () = self.service.clock.next_round(pause) => {}
+                () = self.service.clock.next_round(tuning::JOBS_EVERY) => {}
                 () = self.news.notified() => {}
             }
         }
     }
 
-    /// Finds jobs that no gateway works on. Returns whether the cluster has reached their feature level.
+    /// Finds jobs that no gateway works on.
     async fn look_for_jobs(
         &self,
         has_permanent: &mut bool,
         found: &mpsc::UnboundedSender<(wire::Job, Tenure)>,
-    ) -> Result<bool, S3Error> {
-        if !self.service.path.views.has_level(LEVEL_OF_JOBS).await? {
-            return Ok(false);
-        }
+    ) -> Result<(), S3Error> {
         if !*has_permanent {
             self.create_permanent_jobs().await?;
             *has_permanent = true;
@@ -196,7 +187,7 @@ impl Jobs {
                 break;
             }
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Returns whether the cached view shows a restored store that is not released.

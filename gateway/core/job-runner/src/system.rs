@@ -86,8 +86,8 @@ impl Jobs {
         let is_paused = jobs
             .iter()
             .any(|job| job.name == DATA_MOVEMENT && job.state() == JobState::Paused);
-        let counted = self.service.cluster().read_repair().await?;
-        let counted = counted.filter(|state| !state.counting);
+        let state = self.service.cluster().read_repair().await?;
+        let counted = Some(state).filter(|state| !state.counting);
         let work = status.work.unwrap_or_default();
         let mut movement = JobInfo::of_system(DATA_MOVEMENT, running(moving != 0));
         let mut repair =
@@ -125,7 +125,6 @@ impl Jobs {
                 "this work protects the data: only data-movement can be paused and resumed";
             return Err(JobError::NotNow(reason));
         }
-        self.require_jobs().await?;
         // The row exists once the movement of data was paused for the first time.
         self.create_job(name).await?;
         self.put_job_state(name, steer).await

@@ -4,8 +4,6 @@ use std::time::Duration;
 
 /// How often a gateway looks for jobs that no other one works on.
 pub(crate) const JOBS_EVERY: Duration = Duration::from_secs(5);
-/// The same while the cluster has not reached the feature level of jobs.
-pub(crate) const JOBS_LEVEL_EVERY: Duration = Duration::from_secs(60);
 /// The submitted jobs that a gateway works on at the same time.
 pub(crate) const JOBS_AT_ONCE: usize = 4;
 /// How long a step of a job lasts. An interrupted step is repeated.

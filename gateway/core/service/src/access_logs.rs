@@ -6,7 +6,6 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::origin::{self, Cause};
 use cairn_identity::owner_of;
-use cairn_model::format_version::LEVEL_OF_ACCESS_LOGS;
 use cairn_objects::settings::{BucketLogging, LogGrant, LogObject, LogTarget};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_policy::{Grantee, Permission, RequestedAcl, RequestedGrant, RequestedGrantee};
@@ -95,16 +94,12 @@ impl Service {
     /// # Errors
     /// `InvalidTargetBucketForLogging` if the target does not exist or belongs to another account;
     /// `AccessControlListNotSupported` and the other errors of target grants, if the target allows the delivery already;
-    /// `NotImplemented` below the feature level of access logs; `ServiceUnavailable`.
+    /// `ServiceUnavailable`.
     pub(crate) async fn check_logging(
         &self,
         access: &BucketAccess,
         logging: &BucketLogging,
     ) -> Result<(), S3Error> {
-        self.path
-            .views
-            .require_level(LEVEL_OF_ACCESS_LOGS, "Access logs", "PutBucketLogging")
-            .await?;
         let Some(target) = &logging.target else {
             return Ok(());
         };

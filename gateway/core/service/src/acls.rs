@@ -17,14 +17,12 @@ mod own;
 mod requested;
 
 use cairn_identity::Identity;
-use cairn_model::format_version::LEVEL_OF_ACCESS_CONTROL;
-use cairn_objects::S3Error;
 use cairn_objects::settings::{AclGrant, BucketAcl};
 use cairn_policy::{Acl, Grant, Grantee, Permission};
 use cairn_wire::metadata as wire;
 
+use crate::BucketAccess;
 use crate::settings::BucketSettings;
-use crate::{BucketAccess, Service};
 
 pub(crate) use new_object::{NewObject, accounts_of_upload, of_upload};
 pub use object::ObjectRequest;
@@ -117,24 +115,6 @@ pub(crate) fn writer_of(access: &BucketAccess) -> &str {
 pub(crate) fn is_shared(acl: &Acl) -> bool {
     let is_owner = |grantee: &Grantee| matches!(grantee, Grantee::Account(id) if *id == acl.owner);
     acl.grants.iter().any(|grant| !is_owner(&grant.grantee))
-}
-
-impl Service {
-    /// Checks that access control lists can be stored.
-    ///
-    /// # Errors
-    /// `NotImplemented` while the cluster is below the feature level of access control, and
-    /// `ServiceUnavailable`.
-    pub(crate) async fn require_acls(&self) -> Result<(), S3Error> {
-        self.path
-            .views
-            .require_level(
-                LEVEL_OF_ACCESS_CONTROL,
-                "Access control lists",
-                "setting one",
-            )
-            .await
-    }
 }
 
 /// Returns the form in which a bucket stores a list, or `None` if only the owner has access.

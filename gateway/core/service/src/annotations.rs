@@ -102,9 +102,8 @@ impl Service {
     /// # Errors
     /// Those of [`Service::owned_row`], of KMS keys and of the body; `PreconditionFailed`; `InvalidRequest` for an
     /// empty text and for an object with SSE-C; `EntityTooLarge`; `UnsupportedMediaType` for a text that is not UTF-8;
-    /// `AnnotationLimitExceeded`; `QuotaExceeded`; `AccessDenied` for a locked version; `NotImplemented`
-    /// below the feature level of annotations; `OperationAborted`, `SlowDown`, `InsufficientStorage`,
-    /// `ServiceUnavailable`.
+    /// `AnnotationLimitExceeded`; `QuotaExceeded`; `AccessDenied` for a locked version; `OperationAborted`,
+    /// `SlowDown`, `InsufficientStorage`, `ServiceUnavailable`.
     pub async fn put_annotation<S: Source<Proof = Verified>>(
         &self,
         access: &BucketAccess,
@@ -113,7 +112,6 @@ impl Service {
         name: &AnnotationName,
         body: S,
     ) -> Result<StoredAnnotation, S3Error> {
-        self.require_annotations("writing one").await?;
         check_length(body.length())?;
         // The body is not received before the caller is authorized.
         let intended = Change::Annotation(if_match);
@@ -172,7 +170,6 @@ impl Service {
         if_match: Option<&EtagMatch>,
         name: &AnnotationName,
     ) -> Result<Option<VersionId>, S3Error> {
-        self.require_annotations("deleting one").await?;
         let change = |row: &wire::Object| {
             check_object(row, if_match)?;
             Ok(Some(Command::DeleteAnnotation(wire::DeleteAnnotation {
@@ -190,8 +187,7 @@ impl Service {
     /// Reads an annotation.
     ///
     /// # Errors
-    /// Those of [`Service::owned_row`] and of KMS keys; `NoSuchAnnotation`; `NotImplemented` below the feature level of
-    /// annotations; `ServiceUnavailable`.
+    /// Those of [`Service::owned_row`] and of KMS keys; `NoSuchAnnotation`; `ServiceUnavailable`.
     #[boxed]
     pub async fn get_annotation(
         &self,
@@ -199,7 +195,6 @@ impl Service {
         object: ObjectRequest<'_>,
         name: &AnnotationName,
     ) -> Result<ReadAnnotation, S3Error> {
-        self.require_annotations("reading one").await?;
         // What the rows refer to is kept until this session ends.
         let session = self.enter().await?;
         let asked = wire::GetAnnotations {
@@ -230,8 +225,7 @@ impl Service {
     /// Lists annotations of a version.
     ///
     /// # Errors
-    /// Those of [`Service::owned_row`]; `NotImplemented` below the feature level of annotations;
-    /// `ServiceUnavailable`.
+    /// Those of [`Service::owned_row`]; `ServiceUnavailable`.
     #[boxed]
     pub async fn list_annotations(
         &self,
@@ -239,7 +233,6 @@ impl Service {
         object: ObjectRequest<'_>,
         range: AnnotationRange<'_>,
     ) -> Result<AnnotationPage, S3Error> {
-        self.require_annotations("listing them").await?;
         let asked = wire::GetAnnotations {
             prefix: range.prefix.to_owned(),
             after: range.after.to_owned(),

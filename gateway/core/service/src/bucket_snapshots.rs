@@ -5,7 +5,6 @@
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
-use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
 use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::find_version::Which;
@@ -59,14 +58,13 @@ impl Service {
     /// Returns a bucket with the snapshot of this name, or with all snapshots if the name is empty. The caller authorizes that.
     ///
     /// # Errors
-    /// `NotImplemented` below the feature level of snapshots, and `ServiceUnavailable`.
+    /// `ServiceUnavailable`.
     #[boxed]
     pub async fn bucket_snapshots(
         &self,
         bucket: &str,
         name: &str,
     ) -> Result<wire::BucketSnapshotsAnswer, S3Error> {
-        self.require_bucket_snapshots().await?;
         let query = wire::GetBucketSnapshots {
             bucket: bucket.to_owned(),
             name: name.to_owned(),
@@ -76,22 +74,6 @@ impl Service {
             .bucket_snapshots(query)
             .await
             .map_err(error::of_query)
-    }
-
-    /// Checks that the cluster has reached the feature level of snapshots.
-    ///
-    /// # Errors
-    /// `NotImplemented`, `ServiceUnavailable`.
-    #[boxed]
-    pub async fn require_bucket_snapshots(&self) -> Result<(), S3Error> {
-        self.path
-            .views
-            .require_level(
-                LEVEL_OF_BUCKET_SNAPSHOTS,
-                "Snapshots of buckets",
-                "using them",
-            )
-            .await
     }
 
     async fn readable_snapshot(

@@ -24,7 +24,7 @@ impl Service {
     ///
     /// # Errors
     /// The errors of [`Service::owned_row`] and of `change`; `AccessDenied` for a locked version;
-    /// `NotImplemented` below the feature level of versions; `OperationAborted`, `ServiceUnavailable`.
+    /// `OperationAborted`, `ServiceUnavailable`.
     pub(crate) async fn amend(
         &self,
         access: &BucketAccess,
@@ -57,8 +57,6 @@ impl Service {
             let Some(command) = change(&row)? else {
                 return Ok(version_id);
             };
-            let what = "Tags and locks of objects";
-            self.require_versions(what, "changing them").await?;
             let outcome = propose(session, command).await;
             if error::unless_replaced(outcome)?.is_some() {
                 return Ok(version_id);

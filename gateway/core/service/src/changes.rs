@@ -142,7 +142,6 @@ impl Service {
     /// `cairn:ReadChanges`.
     ///
     /// # Errors
-    /// `NotImplemented` while the cluster is below the feature level of versions, and
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn bucket_changes(
@@ -168,8 +167,6 @@ impl Service {
         bucket: u64,
         start: Start,
     ) -> Result<ChangeReader, S3Error> {
-        self.require_versions("Readers of the change log", "reading changes")
-            .await?;
         let position = match start {
             Start::Oldest => Bytes::new(),
             Start::After(position) => position.0,

@@ -16,7 +16,6 @@ mod token;
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_data::{error, origin};
-use cairn_model::format_version::LEVEL_OF_ATOMIC_CHANGES;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::{BucketName, Code, S3Error};
@@ -65,7 +64,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of the corresponding requests of S3; `InvalidRequest` and `EntityTooLarge` for the limits of a commit;
-    /// `IdempotencyParameterMismatch`; `NotImplemented` below the feature level of atomic changes.
+    /// `IdempotencyParameterMismatch`.
     #[boxed]
     pub async fn commit_operations(
         &self,
@@ -77,11 +76,6 @@ impl Service {
             return Err(bucket_snapshots::read_only().into());
         }
         operation::check_limits(operations)?;
-        let views = &self.path.views;
-        let what = "Renames and atomic changes";
-        views
-            .require_level(LEVEL_OF_ATOMIC_CHANGES, what, "using them")
-            .await?;
         let mut access = access.clone();
         for _ in 0..tuning::COPY_TRIES {
             let hashes = token.map(|token| token.hashes(&access)).unwrap_or_default();

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_fakes::keyspace::cluster::{ClusterKey, CountersKey};
+use cairn_fakes::keyspace::cluster::CountersKey;
 use cairn_fakes::{FakeMetadata, HandClock};
 use cairn_identity::Origin;
-use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::settings::{BucketPolicy, Setting};
 use cairn_objects::{BucketName, Code, S3Error, Timestamp, VersionId};
@@ -62,20 +61,7 @@ pub(crate) fn refusal<T>(result: Result<T, S3Error>) -> Option<Code> {
 impl Fixture {
     /// Creates the service and the bucket, with versions and object lock or without.
     pub(crate) async fn new(object_lock: bool) -> Self {
-        Self::at_level(FEATURE_LEVEL, object_lock).await
-    }
-
-    /// Creates the service and the bucket, with versions but without object lock.
-    pub(crate) async fn versioned() -> Self {
-        let fixture = Self::new(false).await;
-        fixture.set_versioning(Versioning::Enabled).await.unwrap();
-        fixture
-    }
-
-    /// Creates the service and the bucket in a cluster with this feature level.
-    pub(crate) async fn at_level(level: u32, object_lock: bool) -> Self {
         let metadata = testing::new_metadata();
-        metadata.change_row(&ClusterKey, |row| row.level = level);
         metadata.add_user("alice", "alice", "alicesecret", false);
         metadata.add_user("bob", "bob", "bobsecret", false);
         let gateway = TestGateway::over(metadata, 1);
@@ -91,6 +77,13 @@ impl Fixture {
         };
         let alice = fixture.origin("alice").await;
         fixture.service.create_bucket(&alice, create).await.unwrap();
+        fixture
+    }
+
+    /// Creates the service and the bucket, with versions but without object lock.
+    pub(crate) async fn versioned() -> Self {
+        let fixture = Self::new(false).await;
+        fixture.set_versioning(Versioning::Enabled).await.unwrap();
         fixture
     }
 

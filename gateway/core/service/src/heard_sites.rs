@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use cairn_boxed::boxed;
 use cairn_data::documents::peer_document;
 use cairn_data::error;
-use cairn_model::format_version::{LEVEL_OF_ROUNDS, LEVEL_OF_SITES};
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -126,7 +125,7 @@ impl Service {
         bucket: &wire::Bucket,
     ) -> Result<bool, S3Error> {
         let encrypts = self.encryption.is_default();
-        if !encrypts || bucket.is_local || !self.path.views.has_level(LEVEL_OF_SITES).await? {
+        if !encrypts || bucket.is_local {
             return Ok(encrypts);
         }
         let progress = self.path.metadata.site_progress(wire::GetSiteProgress {});
@@ -203,15 +202,12 @@ impl Service {
         Ok(heard)
     }
 
-    /// Returns the inbox of a peer with the first page of its queues. There is none below the feature level of rounds.
+    /// Returns the inbox of a peer with the first page of its queues.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn first_queues(&self, member: u32) -> Result<wire::QueuesAnswer, S3Error> {
-        if !self.path.views.has_level(LEVEL_OF_ROUNDS).await? {
-            return Ok(wire::QueuesAnswer::default());
-        }
         let query = wire::ListQueues {
             member,
             after: None,

@@ -2,7 +2,6 @@
 
 use cairn_boxed::boxed;
 use cairn_identity::owner_of;
-use cairn_model::format_version::LEVEL_OF_JOBS;
 use cairn_model::limits::INVENTORIES_MAX;
 use cairn_objects::settings::{Inventories, Inventory, InventoryConfiguration, Setting};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
@@ -41,21 +40,13 @@ impl Service {
     ///
     /// # Errors
     /// `InvalidS3DestinationBucket` if the target does not exist or does not let the reports in; `TooManyConfigurations`;
-    /// `NotImplemented` below the feature level of jobs; `NoSuchBucket`, `OperationAborted`, `ServiceUnavailable`.
+    /// `NoSuchBucket`, `OperationAborted`, `ServiceUnavailable`.
     #[boxed]
     pub async fn put_inventory(
         &self,
         access: &BucketPermit,
         configuration: InventoryConfiguration,
     ) -> Result<(), S3Error> {
-        self.path
-            .views
-            .require_level(
-                LEVEL_OF_JOBS,
-                "Inventories",
-                "PutBucketInventoryConfiguration",
-            )
-            .await?;
         let name = format!(
             "{}manifest.json",
             configuration.target_prefix(&access.bucket().name)

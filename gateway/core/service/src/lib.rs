@@ -223,7 +223,7 @@ impl Service {
             region: parts.region,
             etags: parts.etags,
             entropy,
-            documents: DocumentStore::new(&path.metadata, &path.views, &sessions),
+            documents: DocumentStore::new(&path.metadata, &sessions),
             path: Arc::new(path.with_memory(parts.memory)),
             sessions,
             identities,

@@ -12,11 +12,8 @@ impl Service {
     /// Checks rules before they are stored.
     ///
     /// # Errors
-    /// `MalformedXML` and `InvalidArgument` for transitions that are not possible; `NotImplemented` below the feature
-    /// level of lifecycle rules; `ServiceUnavailable`.
+    /// `MalformedXML` and `InvalidArgument` for transitions that are not possible; `ServiceUnavailable`.
     pub(crate) async fn check_lifecycle(&self, lifecycle: &Lifecycle) -> Result<(), S3Error> {
-        self.require_lifecycle("Lifecycle rules", "storing them")
-            .await?;
         let view = self.path.views.get().await.map_err(error::of_query)?;
         lifecycle.check_classes(&view.own_classes)
     }

@@ -32,16 +32,13 @@ impl Service {
     /// Enables object lock for a bucket, which cannot be undone, and replaces its default retention.
     ///
     /// # Errors
-    /// `InvalidBucketState` unless versioning is enabled, `NotImplemented` below the feature level of
-    /// versions, `NoSuchBucket`, `ServiceUnavailable`.
+    /// `InvalidBucketState` unless versioning is enabled, `NoSuchBucket`, `ServiceUnavailable`.
     #[boxed]
     pub async fn put_lock_configuration(
         &self,
         access: &BucketPermit,
         default: Option<DefaultRetention>,
     ) -> Result<(), S3Error> {
-        self.require_versions("Locks of objects", "PutObjectLockConfiguration")
-            .await?;
         let command = Command::PutLockConfiguration(wire::PutLockConfiguration {
             bucket: access.bucket().id,
             default_retention: default.map(attributes::default_retention_row),

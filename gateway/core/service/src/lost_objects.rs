@@ -312,7 +312,7 @@ impl<'a> Search<'a> {
         let doubtful = self.check.doubtful(chunks).await?;
         for version in &listed.versions {
             let id = VersionId::of_row(version.versioned, &version.version);
-            // A leader that runs 0.2.0 names no chunks.
+            // The listing names no chunks for a version with pages or annotations.
             let is_unknown = version.chunks.is_none() && !version.delete_marker;
             let is_doubtful = chunks_of(bucket, version).any(|one| doubtful.contains_key(&one));
             let mut verdict = Readability::Readable;

@@ -1,26 +1,7 @@
 //! The changes that are events of notifications. `cairn-jobs` reads and delivers them.
 
-/// The name that [`DocumentLease`](crate::document_lease::DocumentLease) has in release 0.1.0.
-pub type Reader = crate::document_lease::DocumentLease;
-
-use cairn_boxed::boxed;
-use cairn_objects::S3Error;
 use cairn_objects::settings::ObjectEvent;
 use cairn_wire::metadata::ChangeEvent;
-
-use crate::Service;
-
-impl Service {
-    /// Checks that the cluster has reached the feature level of the change log.
-    ///
-    /// # Errors
-    /// `NotImplemented` with the reason, and `ServiceUnavailable`.
-    #[boxed]
-    pub async fn require_notifications(&self) -> Result<(), S3Error> {
-        let refused = "PutBucketNotificationConfiguration";
-        self.require_versions("Event notifications", refused).await
-    }
-}
 
 /// Returns the event that targets can be notified of.
 #[must_use]

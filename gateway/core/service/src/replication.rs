@@ -16,7 +16,6 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_digest::Sha256;
-use cairn_model::format_version::LEVEL_OF_REPLICATION;
 use cairn_model::limits::SHARED_RULES_LEN_MAX;
 use cairn_objects::settings::{
     Candidate, DestinationBucket, Kind, Replication, ReplicationRule, Setting,
@@ -251,8 +250,6 @@ impl Service {
                 .iter()
                 .map(|rule| rule.id().to_owned())
                 .collect();
-        } else if !self.path.views.has_level(LEVEL_OF_REPLICATION).await? {
-            return Ok(());
         }
         let session = self.enter().await?;
         let outcome = session.propose(Command::PutReplication(command)).await;

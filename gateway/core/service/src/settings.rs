@@ -14,10 +14,6 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::tuning::CACHED_ROWS;
-use cairn_model::format_version::{
-    LEVEL_OF_ANNOTATIONS, LEVEL_OF_BUCKET_SETTINGS, LEVEL_OF_ENCRYPTION, LEVEL_OF_LIFECYCLE,
-    LEVEL_OF_VERSIONS,
-};
 use cairn_objects::lifecycle::Rules;
 use cairn_objects::settings::{
     BucketEncryption, BucketLogging, DefaultStorageClass, Kind, Lifecycle, Notification,
@@ -259,7 +255,6 @@ impl Service {
     /// Stores a setting of a bucket.
     ///
     /// # Errors
-    /// `NotImplemented` while the cluster is below the feature level of settings;
     /// `InvalidBucketAclWithObjectOwnership`, `MalformedPolicy`, `InvalidTargetBucketForLogging`, `AccessDenied`,
     /// `NoSuchBucket`, `ServiceUnavailable`.
     #[boxed]
@@ -276,33 +271,10 @@ impl Service {
                     .put_replication(access, Some(rules), RuleScope::ThisSite)
                     .await;
             }
-            Setting::Notification(_) => self.require_notifications().await?,
             Setting::Lifecycle(lifecycle) => self.check_lifecycle(lifecycle).await?,
             Setting::DefaultStorageClass(default) => self.check_default_class(default).await?,
             Setting::BucketLogging(logging) => self.check_logging(access, logging).await?,
-            Setting::BucketEncryption(_) => {
-                let what = "Encryption settings of buckets";
-                let refused = "PutBucketEncryption";
-                self.path
-                    .views
-                    .require_level(LEVEL_OF_ENCRYPTION, what, refused)
-                    .await?;
-            }
             _ => {}
-        }
-        if !self.has_settings().await? {
-            // Terraform sends the ownership controls that apply already.
-            if let Setting::OwnershipControls(controls) = setting
-                && *controls == self.ownership_of(Some(access)).await?
-            {
-                return Ok(());
-            }
-            let why = format!(
-                "Settings of buckets need feature level {LEVEL_OF_BUCKET_SETTINGS}. The cluster reaches it when \
-                 all of its metadata nodes and gateways run this release. Until then PUT ?{}",
-                setting.kind().parameter()
-            );
-            return Err(S3Error::not_implemented(why));
         }
         let command = Command::PutBucketSetting(wire::PutBucketSetting {
             bucket: access.bucket().id,
@@ -320,7 +292,7 @@ impl Service {
     #[boxed]
     pub async fn delete_setting(&self, access: &BucketPermit, kind: Kind) -> Result<(), S3Error> {
         // A bucket that stores no controls has those of the cluster, so their deletion is stored.
-        if kind == Kind::OwnershipControls && self.has_settings().await? {
+        if kind == Kind::OwnershipControls {
             let deleted = Setting::OwnershipControls(OwnershipControls::deleted());
             return if access.settings().get(kind).as_ref() == Some(&deleted) {
                 Ok(())
@@ -328,7 +300,7 @@ impl Service {
                 self.put_setting(access, &deleted).await
             };
         }
-        // Without a revision there is nothing to delete, and the cluster may not know the command.
+        // Without a revision there is nothing to delete.
         if access.bucket().settings.is_empty() {
             return Ok(());
         }
@@ -362,48 +334,6 @@ impl Service {
             Ok(_) => Ok(()),
             Err(refused) => Err(error::of_commit(refused).with("BucketName", name)),
         }
-    }
-
-    /// Returns whether the cluster has reached the feature level of settings, which it keeps.
-    pub(crate) async fn has_settings(&self) -> Result<bool, S3Error> {
-        self.path.views.has_level(LEVEL_OF_BUCKET_SETTINGS).await
-    }
-
-    /// Checks that the cluster has reached the feature level of versions, object lock, tags of objects,
-    /// usage counters and the change log.
-    ///
-    /// # Errors
-    /// As [`Views::require_level`](cairn_data::view::Views::require_level).
-    #[boxed]
-    pub async fn require_versions(&self, what: &str, refused: &str) -> Result<(), S3Error> {
-        self.path
-            .views
-            .require_level(LEVEL_OF_VERSIONS, what, refused)
-            .await
-    }
-
-    /// Checks that the cluster has reached the feature level of annotations.
-    ///
-    /// # Errors
-    /// As [`Views::require_level`](cairn_data::view::Views::require_level).
-    #[boxed]
-    pub(crate) async fn require_annotations(&self, refused: &str) -> Result<(), S3Error> {
-        let what = "Annotations of objects";
-        self.path
-            .views
-            .require_level(LEVEL_OF_ANNOTATIONS, what, refused)
-            .await
-    }
-
-    /// Checks that the cluster has reached the feature level of lifecycle rules and default storage classes.
-    ///
-    /// # Errors
-    /// As [`Views::require_level`](cairn_data::view::Views::require_level).
-    pub(crate) async fn require_lifecycle(&self, what: &str, refused: &str) -> Result<(), S3Error> {
-        self.path
-            .views
-            .require_level(LEVEL_OF_LIFECYCLE, what, refused)
-            .await
     }
 }
 

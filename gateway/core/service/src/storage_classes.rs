@@ -71,13 +71,11 @@ impl Service {
     /// Checks a default class before it is stored.
     ///
     /// # Errors
-    /// `InvalidStorageClass`, `NotImplemented` below the feature level of default classes, `ServiceUnavailable`.
+    /// `InvalidStorageClass`, `ServiceUnavailable`.
     pub(crate) async fn check_default_class(
         &self,
         default: &DefaultStorageClass,
     ) -> Result<(), S3Error> {
-        self.require_lifecycle("Default storage classes", "setting one")
-            .await?;
         self.cluster().check_class(&default.class).await
     }
 }

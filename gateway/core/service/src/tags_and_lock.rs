@@ -14,20 +14,18 @@ use crate::{BucketAccess, Service};
 const RETAIN_UNTIL: &str = "x-amz-object-lock-retain-until-date";
 
 impl Service {
-    /// Checks that the bucket can have the tags and the lock of a new object.
+    /// Checks that the bucket can have the lock of a new object.
     ///
     /// # Errors
     /// `InvalidArgument` for a retention that has ended; `InvalidRequest` for a lock in a
-    /// bucket without object lock; `NotImplemented` below the feature level of versions;
-    /// `ServiceUnavailable`.
+    /// bucket without object lock; `ServiceUnavailable`.
     #[boxed]
-    pub(crate) async fn check_additions(
+    pub(crate) async fn check_new_lock(
         &self,
         access: &BucketAccess,
-        has_tags: bool,
         lock: ObjectLock,
     ) -> Result<(), S3Error> {
-        if !has_tags && lock == ObjectLock::default() {
+        if lock == ObjectLock::default() {
             return Ok(());
         }
         // Boxed, because requests rarely take this path and would all reserve the memory for it.
@@ -35,14 +33,7 @@ impl Service {
             if let Some(retention) = lock.retention {
                 self.check_end(retention, RETAIN_UNTIL)?;
             }
-            let what = "Tags and locks of objects";
-            self.require_versions(what, "writing an object with them")
-                .await?;
-            if lock == ObjectLock::default() {
-                Ok(())
-            } else {
-                self.check_lockable(access).await
-            }
+            self.check_lockable(access).await
         })
         .await
     }

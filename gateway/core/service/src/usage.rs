@@ -9,7 +9,6 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -155,11 +154,9 @@ impl Service {
     /// Returns what a bucket contains. The caller needs the action `cairn:ReadUsage`.
     ///
     /// # Errors
-    /// `NotImplemented` while the cluster is below the feature level of versions, and
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn bucket_usage(&self, access: &BucketPermit) -> Result<Usage, S3Error> {
-        self.require_usage().await?;
         self.usage_of(access.bucket()).await
     }
 
@@ -169,7 +166,6 @@ impl Service {
     /// `NoSuchBucket`, and as [`Service::bucket_usage`].
     #[boxed]
     pub async fn any_bucket_usage(&self, name: &BucketName) -> Result<Usage, S3Error> {
-        self.require_usage().await?;
         let missing = || S3Error::new(Code::NoSuchBucket).with("BucketName", name.as_str());
         let bucket = self.bucket(name).await?.ok_or_else(missing)?;
         self.usage_of(&bucket).await
@@ -187,7 +183,6 @@ impl Service {
     /// `NoSuchAccount`, and as [`Service::bucket_usage`].
     #[boxed]
     pub async fn account_usage(&self, account: &str) -> Result<Usage, UsageError> {
-        self.require_usage().await?;
         let answer = self.path.metadata.usage(of_account(account)).await;
         let answer = answer.map_err(error::of_query)?;
         match answer.usage {
@@ -202,7 +197,6 @@ impl Service {
     /// As [`Service::bucket_usage`].
     #[boxed]
     pub async fn list_usage(&self, holders: Holders, after: &str) -> Result<UsagePage, S3Error> {
-        self.require_usage().await?;
         let query = wire::ListUsage {
             accounts: holders == Holders::Accounts,
             after: after.to_owned(),
@@ -254,7 +248,6 @@ impl Service {
     /// `NoSuchAccount`, `NoSuchBucket`, and as [`Service::bucket_usage`].
     #[boxed]
     pub async fn set_quota(&self, holder: Holder<'_>, quota: Quota) -> Result<Usage, UsageError> {
-        self.require_usage().await?;
         let quota = Some(wire::Quota {
             bytes: quota.bytes.unwrap_or_default(),
             versions: quota.versions.unwrap_or_default(),
@@ -291,11 +284,6 @@ impl Service {
         Ok(())
     }
 
-    async fn require_usage(&self) -> Result<(), S3Error> {
-        self.require_versions("Usage counters and quotas", "reading or setting them")
-            .await
-    }
-
     /// Refuses a long body whose commit would exceed a quota, before the body is received. The commit itself
     /// is checked again.
     ///
@@ -327,7 +315,7 @@ impl Service {
         // No bucket has such a name.
         let name = format!("/{account}");
         let begun = self.clock.monotonic();
-        if self.unlimited.get(&name, begun).is_some() || !self.has_target_leases().await? {
+        if self.unlimited.get(&name, begun).is_some() {
             return Ok(0);
         }
         let answer = self.path.metadata.usage(of_account(account)).await;
@@ -392,10 +380,6 @@ impl Service {
             return Ok(None);
         }
         let metadata = &self.path.metadata;
-        let view = self.path.views.get().await.map_err(error::of_query)?;
-        if view.feature_level < LEVEL_OF_VERSIONS {
-            return Ok(None);
-        }
         let usages = tokio::try_join!(
             metadata.usage(of_bucket(bucket)),
             metadata.usage(of_account(&bucket.owner)),

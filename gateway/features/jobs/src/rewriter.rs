@@ -169,11 +169,7 @@ impl<'a> ChunkRewriter<'a> {
     /// Begins with what the more urgent work leaves of the rate.
     pub(crate) async fn with_leftover(work: &'a Work<'a>) -> Result<Self, S3Error> {
         let repair = work.service.cluster().read_repair().await?;
-        Ok(Self::new(
-            work,
-            Priority::Leftover,
-            &repair.unwrap_or_default(),
-        ))
+        Ok(Self::new(work, Priority::Leftover, &repair))
     }
 
     /// Returns the bytes of shards after which the next batch should end. If nothing may be written, it waits for a while
@@ -214,7 +210,7 @@ impl<'a> ChunkRewriter<'a> {
     /// Under a low limit a large chunk takes minutes to earn. An operator who raises the limit need not wait for that.
     async fn ask_again(&self) {
         // While the leader does not answer, the last limit holds.
-        let Ok(Some(repair)) = self.work.service.cluster().read_repair().await else {
+        let Ok(repair) = self.work.service.cluster().read_repair().await else {
             return;
         };
         let Budget { allowance, limiter } = &mut *lock(&self.budget);

@@ -223,7 +223,6 @@ fn render_build(build: &BuildInfo) -> Build {
         BuildInfo::Reported { version, commit } => {
             (BuildState::Reported, Some(version.clone()), commit.clone())
         }
-        BuildInfo::Unreported => (BuildState::Unreported, None, None),
         BuildInfo::Away => (BuildState::Away, None, None),
         BuildInfo::Unknown => (BuildState::Unknown, None, None),
     };

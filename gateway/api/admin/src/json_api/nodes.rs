@@ -21,7 +21,7 @@ pub(super) struct Description;
 
 /// Declares a stopped node and all its disks lost
 ///
-/// This needs feature level 21, and cannot be undone. The node has no roles until it is removed with its last disk.
+/// This cannot be undone. The node has no roles until it is removed with its last disk.
 #[utoipa::path(
     post, path = "/v1/nodes/{id}/lost", operation_id = "loseNode", tag = "cluster",
     params(("id" = String, Path, example = "000000000000002a")),
@@ -84,7 +84,7 @@ pub(crate) async fn check_stop(
         node: format!("{node:016x}"),
         verdict,
         reasons: answer.reasons,
-        untested_nodes: Some(gateway.service.cluster().untested_nodes(node).await?),
+        untested_nodes: Some(Vec::new()),
     };
     reply(StatusCode::OK, &check)
 }

@@ -28,8 +28,6 @@ use crate::state::AdminState;
 pub(super) struct Description;
 
 /// Shows the redundancy of the data and the work that is left
-///
-/// A leader of 0.1.0 or older causes the status 501.
 #[utoipa::path(
     get, path = "/v1/repair", operation_id = "repair", tag = "cluster",
     responses((status = 200, body = Repair))
@@ -43,8 +41,6 @@ pub(crate) async fn show(
 }
 
 /// Changes the settings of repair and rebalancing
-///
-/// This needs feature level 12.
 #[utoipa::path(
     put, path = "/v1/repair", operation_id = "changeRepair", tag = "cluster",
     request_body(content = NewRepairSettings, example = json!({"rate": "200MB"})),
@@ -66,8 +62,6 @@ pub(crate) async fn change(
 }
 
 /// Lets the disks of a node be offline without being rebuilt
-///
-/// This needs feature level 12.
 #[utoipa::path(
     put, path = "/v1/nodes/{id}/maintenance", operation_id = "beginMaintenance", tag = "cluster",
     params(("id" = String, Path, example = "0000000000000001")),
@@ -90,8 +84,6 @@ pub(crate) async fn begin_maintenance(
 }
 
 /// Ends the maintenance of a node
-///
-/// This needs feature level 12.
 #[utoipa::path(
     delete, path = "/v1/nodes/{id}/maintenance", operation_id = "endMaintenance", tag = "cluster",
     params(("id" = String, Path, example = "0000000000000001")),

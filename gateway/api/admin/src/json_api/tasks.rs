@@ -71,20 +71,6 @@ fn of_leader_task(state: wire::TaskState, checks: &[wire::CheckProgress]) -> Tas
     task
 }
 
-/// Stands for the tasks of a leader that does not report them.
-fn of_older_leader() -> Task {
-    let why = "the metadata leader runs an older release, which does not report its tasks";
-    Task {
-        status: TaskStatus::Unknown,
-        last_error: Some(why.to_owned()),
-        ..of_record(
-            "leader-tasks".to_owned(),
-            TaskPlace::Leader,
-            TaskRecord::default(),
-        )
-    }
-}
-
 /// Describes work whose row has only the present problem, without its time.
 fn of_cluster(name: String, is_running: bool, problem: Option<String>) -> Task {
     let record = TaskRecord {
@@ -121,9 +107,6 @@ fn of_peer(peer: PeerReport) -> Task {
 }
 
 fn of_leader(states: Vec<wire::TaskState>, checks: &[wire::CheckProgress]) -> Vec<Task> {
-    if states.is_empty() {
-        return vec![of_older_leader()];
-    }
     let states = states.into_iter();
     states.map(|state| of_leader_task(state, checks)).collect()
 }
@@ -131,7 +114,7 @@ fn of_leader(states: Vec<wire::TaskState>, checks: &[wire::CheckProgress]) -> Ve
 /// Returns the tasks of the leader, those of this gateway, and the transfers to and from other stores.
 pub(super) async fn list(gateway: &AdminState) -> Result<Vec<Task>, ApiError> {
     let cluster = gateway.service.cluster();
-    let repair = cluster.read_repair().await?.unwrap_or_default();
+    let repair = cluster.read_repair().await?;
     let mut tasks = of_leader(repair.tasks, &cluster.read_status().await?.checks);
     for (name, record) in gateway.service.tasks.list() {
         tasks.push(of_record(name, TaskPlace::Gateway, record));
@@ -178,11 +161,5 @@ mod tests {
         );
         assert_eq!((trim.status, trim.done), (TaskStatus::Failing, 9));
         assert_eq!(trim.last_error.as_deref(), Some("no quorum"));
-    }
-
-    #[test]
-    fn the_tasks_of_an_older_leader_are_unknown() {
-        let [only] = of_leader(Vec::new(), &[]).try_into().unwrap();
-        assert_eq!(only.status, TaskStatus::Unknown);
     }
 }

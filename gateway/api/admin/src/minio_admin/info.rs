@@ -236,6 +236,6 @@ mod tests {
             commit: None,
         };
         assert_eq!(version(reported), Some(json!("7.1.0")));
-        assert_eq!(version(BuildInfo::Unreported), None);
+        assert_eq!(version(BuildInfo::Unknown), None);
     }
 }

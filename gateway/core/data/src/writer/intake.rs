@@ -14,7 +14,6 @@ use crc_fast::checksum_combine;
 
 use super::{Source, index};
 use crate::chunk_writer::{ChunkDigests, ChunkSha256};
-use crate::content_digest::DigestFormat;
 use crate::hashing::{BodyDigest, Urgency};
 use crate::memory::StepMemory;
 use crate::stored_form::{Conversion, SEGMENT_LEN, StoredForm};
@@ -95,9 +94,9 @@ impl Intake {
         }
     }
 
-    /// Begins the SHA-256 of the body, if its digest needs one and the source computes none.
-    pub(super) fn begin_body<S: Source>(&mut self, source: &S, format: DigestFormat) {
-        if format.salts(self.conversion.form()) && !source.makes_sha256() {
+    /// Begins the SHA-256 of an encrypted body, whose digest needs one, if the source computes none.
+    pub(super) fn begin_body<S: Source>(&mut self, source: &S) {
+        if !self.conversion.form().is_plain() && !source.makes_sha256() {
             self.sha256 = Some(Box::new(self.path.hashing.digest(self.length)));
         }
     }

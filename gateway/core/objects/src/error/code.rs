@@ -149,7 +149,6 @@ codes! {
     TooManyParts 400 "You have attempted to upload more parts than allowed.";
     UnexpectedContent 400 "This request does not support content.";
     UnresolvableGrantByEmailAddress 400 "The email address you provided does not match any account on record.";
-    UnsupportedArgument 400 "The request contained an unsupported argument.";
     UnsupportedMediaType 415 "The annotation payload is not valid UTF-8 encoded text.";
     XAmzContentSHA256Mismatch 400 "The provided 'x-amz-content-sha256' header does not match what was computed.";
 }

@@ -107,8 +107,7 @@ impl Service {
         let permit = self.permit_write(&now, key, writing.only_if(requested.conditions));
         let permit = permit.await?;
         if is_replaced {
-            self.check_additions(&now, !headers.tags.is_empty(), headers.lock)
-                .await?;
+            self.check_new_lock(&now, headers.lock).await?;
         }
         self.check_encryption_again(before, &now, requested.encryption)?;
         if put.if_unencrypted && self.is_encrypted(&now, key).await? {

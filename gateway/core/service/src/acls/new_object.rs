@@ -57,7 +57,7 @@ impl Service {
     ///
     /// # Errors
     /// `AccessControlListNotSupported`, `AccessDenied`, `InvalidArgument` and the other errors of a list;
-    /// `NotImplemented` below the feature level of access control; `ServiceUnavailable`.
+    /// `ServiceUnavailable`.
     pub(crate) async fn requested_list(
         &self,
         access: &BucketAccess,
@@ -73,13 +73,7 @@ impl Service {
             owner,
             bucket_owner,
         };
-        let Some(acl) = self.allowed_acl(access, holder, requested).await? else {
-            return Ok(None);
-        };
-        if to_row(&acl).is_some() {
-            self.require_acls().await?;
-        }
-        Ok(Some(acl))
+        self.allowed_acl(access, holder, requested).await
     }
 }
 

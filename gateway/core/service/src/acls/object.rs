@@ -69,7 +69,6 @@ impl Service {
             let Some(acl) = acl.filter(|acl| *acl != of_object(&row)) else {
                 return Ok(());
             };
-            self.require_acls().await?;
             let command = Command::PutObjectAcl(wire::PutObjectAcl {
                 bucket: access.bucket().id,
                 key: to_bytes(object.key),

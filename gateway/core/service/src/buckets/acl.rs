@@ -40,7 +40,6 @@ impl Service {
         let Some(acl) = acl.filter(is_new) else {
             return Ok(());
         };
-        self.require_acls().await?;
         match acls::to_setting(&acl) {
             Some(list) => self.put_setting(access, &Setting::BucketAcl(list)).await,
             None => self.delete_setting(access, Kind::BucketAcl).await,

@@ -4,7 +4,6 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_identity::Origin;
-use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
 use cairn_objects::settings::{OwnershipControls, PublicAccessBlock, Setting, Tagging};
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::{Acl, CannedAcl, RequestedAcl};
@@ -80,7 +79,6 @@ impl Service {
     /// - `InvalidBucketAclWithObjectOwnership` and `InvalidBucketAclWithBlockPublicAccessError` for a list
     ///   that the settings of the bucket forbid, and the errors of an invalid list.
     /// - `AccessDenied` for a list or an object ownership that the caller may not set.
-    /// - `NotImplemented` and `UnsupportedArgument` for settings that the cluster does not support yet.
     /// - `OperationAborted` and `ServiceUnavailable`.
     #[boxed]
     pub async fn create_bucket(
@@ -90,17 +88,13 @@ impl Service {
     ) -> Result<(), S3Error> {
         let has_tags = bucket.tags.is_some();
         if bucket.object_lock {
-            self.check_object_lock(origin, &bucket).await?;
+            self.check_object_lock(origin, &bucket)?;
         }
         let acl = self.first_acl(origin, &bucket).await?;
         let settings = self.first_settings(origin, &bucket, &acl).await?;
         let mut location = bucket.location.unwrap_or_default();
         let is_local = location.eq_ignore_ascii_case(LOCAL);
         if is_local {
-            let views = &self.path.views;
-            views
-                .require_level(LEVEL_OF_BUCKET_SHARING, "Local buckets", "CreateBucket")
-                .await?;
             location.clear();
         }
         self.check_location(&location, bucket.signed_region).await?;
@@ -209,19 +203,14 @@ impl Service {
     }
 
     /// Authorizes the creation of a bucket with object lock.
-    async fn check_object_lock(
-        &self,
-        origin: &Origin,
-        bucket: &CreateBucket<'_>,
-    ) -> Result<(), S3Error> {
+    fn check_object_lock(&self, origin: &Origin, bucket: &CreateBucket<'_>) -> Result<(), S3Error> {
         for action in [
             BucketAction::PutBucketVersioning,
             BucketAction::PutBucketObjectLockConfiguration,
         ] {
             self.check_new_bucket(origin, bucket.name, action, bucket.named())?;
         }
-        self.require_versions("Locks of objects", "creating a bucket with object lock")
-            .await
+        Ok(())
     }
 
     /// Returns the access control list that a new bucket begins with.
@@ -251,7 +240,6 @@ impl Service {
             let code = Code::InvalidBucketAclWithBlockPublicAccessError;
             return Err(S3Error::new(code));
         }
-        self.require_acls().await?;
         Ok(acl)
     }
 
@@ -289,38 +277,14 @@ impl Service {
                 bucket.named(),
             )?;
         }
-        if let Some(controls) = &controls {
+        if controls.is_some() {
             self.check_new_bucket(
                 origin,
                 bucket.name,
                 BucketAction::PutBucketOwnershipControls,
                 bucket.named(),
             )?;
-            self.check_stored(controls).await?;
-        }
-        if !self.has_settings().await? {
-            return match bucket.tags {
-                // Terraform tries again without tags after this error.
-                Some(_) => Err(S3Error::because(
-                    Code::UnsupportedArgument,
-                    "The request contained an unsupported argument: CreateBucketConfiguration/Tags needs a newer \
-                     feature level of the cluster.",
-                )),
-                // Nothing is public below this level.
-                None => Ok(Vec::new()),
-            };
         }
         settings.iter().map(to_row).collect()
-    }
-
-    /// Checks that the cluster can store ownership controls, or has them as its default.
-    async fn check_stored(&self, controls: &OwnershipControls) -> Result<(), S3Error> {
-        const OWNERSHIP: &str = "x-amz-object-ownership";
-        if *controls == self.ownership_of(None).await? || self.has_settings().await? {
-            return Ok(());
-        }
-        let value = controls.rule.ownership.as_str();
-        let error = S3Error::not_implemented(format!("The header {OWNERSHIP}: {value}"));
-        Err(error.with("Header", OWNERSHIP).with("Value", value))
     }
 }

@@ -1,7 +1,6 @@
 //! A bucket as an option or a file declares it.
 
 use cairn_data::view::own_classes;
-use cairn_model::format_version::LEVEL_OF_DECLARED_BUCKETS;
 use cairn_objects::lock::DefaultRetention;
 use cairn_objects::settings::{PublicAccessBlock, Setting};
 use cairn_objects::{BucketName, Code, S3Error};
@@ -69,13 +68,6 @@ impl BucketDeclaration {
         blocks_public_access: bool,
     ) -> Result<Command, S3Error> {
         let versioning = self.versioning == Some(true);
-        let is_plain = !versioning && self.object_lock.is_none() && self.settings.is_empty();
-        if !is_plain && cluster.feature_level < LEVEL_OF_DECLARED_BUCKETS {
-            let why = format!(
-                "Declared settings need feature level {LEVEL_OF_DECLARED_BUCKETS}. Finish the upgrade first, or use `cairn admin apply`."
-            );
-            return Err(S3Error::because(Code::NotImplemented, why));
-        }
         if self.is_public && blocks_public_access {
             let why = "The bucket is declared as public, but block_public_access is set.";
             return Err(S3Error::because(Code::AccessDenied, why));

@@ -179,7 +179,7 @@ impl Service {
     ///
     /// # Errors
     /// `AccessDenied`, `InvalidArgument` for a time that the bucket does not know, `NoSuchBucket` for a deleted snapshot,
-    /// `NotImplemented` below the feature level of versions, and `ServiceUnavailable`.
+    /// and `ServiceUnavailable`.
     #[boxed]
     pub async fn restore_bucket(
         &self,

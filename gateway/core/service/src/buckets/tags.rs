@@ -1,7 +1,6 @@
 //! Changes some of the tags of a bucket.
 
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_BUCKET_SETTINGS;
 use cairn_objects::S3Error;
 use cairn_objects::settings::{Setting, Tag, Tagging};
 
@@ -21,7 +20,7 @@ impl Service {
     /// Adds tags to a bucket. They replace those with the same keys.
     ///
     /// # Errors
-    /// `BadRequest` for too many tags, `InvalidTag`, `NotImplemented` below the feature level of settings,
+    /// `BadRequest` for too many tags, `InvalidTag`,
     /// `NoSuchBucket`, `OperationAborted`, `ServiceUnavailable`.
     #[boxed]
     pub async fn add_bucket_tags(&self, access: &BucketPermit, new: &[Tag]) -> Result<(), S3Error> {
@@ -59,11 +58,6 @@ impl Service {
         access: &BucketAccess,
         change: impl Fn(Vec<Tag>) -> Vec<Tag>,
     ) -> Result<(), S3Error> {
-        let what = "Tags of buckets";
-        self.path
-            .views
-            .require_level(LEVEL_OF_BUCKET_SETTINGS, what, "changing them")
-            .await?;
         self.change_setting(access, |settings| {
             let tagging = Tagging::of(change(settings.tags().to_vec()))?;
             Ok(Setting::Tagging(tagging))

@@ -17,7 +17,6 @@ impl Service {
     /// does this in the background, and this method waits for a moment.
     ///
     /// # Errors
-    /// - `NotImplemented` while the cluster is below the feature level of versions.
     /// - `ServiceUnavailable` with the reason while the objects are being counted.
     /// - `InvalidBucketState` if object lock, a replication rule or being a site prevents the suspension.
     /// - `NoSuchBucket`, `ServiceUnavailable`.
@@ -31,8 +30,6 @@ impl Service {
         if bucket.versioning() == versioning {
             return Ok(());
         }
-        self.require_versions("Versions of objects", "PutBucketVersioning")
-            .await?;
         let command = Command::PutVersioning(wire::PutVersioning {
             bucket: bucket.id,
             versioning: versioning.into(),

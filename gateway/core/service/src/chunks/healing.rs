@@ -12,7 +12,6 @@ use cairn_data::readability::ReadabilityCheck;
 use cairn_data::session::Entered;
 use cairn_data::{ReadError, compression, error, stored_chunk, writer};
 use cairn_model::ChunkId;
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -58,18 +57,13 @@ impl Service {
     /// compressed again if it was.
     ///
     /// # Errors
-    /// `BadDigest` if the pieces are not the chunk, `NotImplemented` below the feature level, and the errors of writes.
+    /// `BadDigest` if the pieces are not the chunk, and the errors of writes.
     #[boxed]
     pub async fn heal_chunk(
         &self,
         chunk: ChunkId,
         pieces: Vec<Bytes>,
     ) -> Result<ChunkHealing, S3Error> {
-        let views = &self.path.views;
-        let refused = "healing lost objects";
-        views
-            .require_level(LEVEL_OF_ROUNDS, "Repairs from another store", refused)
-            .await?;
         let session = self.enter().await?;
         let Some(row) = self.stored_chunk(chunk).await? else {
             return Ok(ChunkHealing::Obsolete);
@@ -79,7 +73,7 @@ impl Service {
             let message = "The copy of the chunk has another length.";
             return Err(S3Error::because(Code::BadDigest, message));
         }
-        let view = views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await.map_err(error::of_query)?;
         let class = view.pools.leading_class(&row);
         let body = ChunkBody::new(
             Pieces(pieces.into_iter()),

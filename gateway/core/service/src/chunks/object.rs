@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::content_digest::DigestFormat;
+use cairn_data::content_digest;
 use cairn_data::metadata::CommitError;
 use cairn_data::writer::{Stored, Written};
 use cairn_data::{WriteError, error};
@@ -91,7 +91,7 @@ impl Service {
         let writing = Writing::asked(put.key, &put.headers, None, None).only_if(&put.conditions);
         let permit = self.permit_write(access, put.key, writing).await?;
         let rows = self.all_fit(access.domain(), chunks).await?;
-        let written = gather(chunks, &rows, self.digest_format().await?)?;
+        let written = gather(chunks, &rows)?;
         let size = written.length;
         let output = PutOutput {
             etag: etag(chunks),
@@ -158,7 +158,7 @@ impl Service {
             return Err(S3Error::new(Code::EntityTooLarge).into());
         }
         let rows = self.all_fit(access.domain(), chunks).await?;
-        let written = gather(chunks, &rows, self.digest_format().await?)?;
+        let written = gather(chunks, &rows)?;
         self.check_new_object(access, &upload.row.key, size, NewBytes::OfChunks)
             .await?;
         let (etag, session) = (
@@ -240,15 +240,11 @@ impl Service {
 }
 
 /// Creates the manifest, and combines the length and the checksum of the object from those of its chunks.
-fn gather(
-    chunks: &[(Sha256, u32)],
-    rows: &Rows,
-    digests: DigestFormat,
-) -> Result<Written, ChunkError> {
+fn gather(chunks: &[(Sha256, u32)], rows: &Rows) -> Result<Written, ChunkError> {
     let named = chunks
         .iter()
         .map(|(hash, length)| (hash.0, u64::from(*length)));
-    let digest = digests.of_chunks(named);
+    let digest = content_digest::of_chunks(named);
     if chunks.is_empty() {
         return Ok(Written {
             stored: Stored::Inline(Bytes::new()),

@@ -9,7 +9,6 @@ use cairn_data::ack::Redundancy;
 use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_data::view::View;
-use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::{DomainId, Incarnation, Sha256, limits};
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
@@ -71,8 +70,7 @@ impl Service {
         // An upload may have left a chunk of a stronger class in place, because that chunk survives more.
         let was_preferred = row.is_leased && !has_standard_coding(view, row);
         is_fit(view, row)
-            && (view.feature_level < LEVEL_OF_ISOLATION
-                || was_preferred
+            && (was_preferred
                 || Redundancy::of(view, &self.path.nodes, row) != Redundancy::Insufficient)
     }
 }
@@ -100,7 +98,7 @@ pub(super) fn is_fit(view: &View, row: &wire::Chunk) -> bool {
         classes.insert(STANDARD);
         view.pools.suits(stored, &classes)
             || (row.is_leased && view.pools.due_class(row).is_some())
-            || (view.feature_level >= LEVEL_OF_ISOLATION && has_standard_coding(view, row))
+            || has_standard_coding(view, row)
     };
     // Only the metadata can judge a chunk whose pool is newer than the view.
     let is_new = view.pools.get(stored.pool).is_none();

@@ -6,11 +6,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_data::metadata::QueryError;
 use cairn_identity::{Identity, User};
-use cairn_model::format_version::LEVEL_OF_TARGET_LEASES;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
-use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
+use cairn_objects::{BucketName, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
@@ -65,14 +63,6 @@ pub struct LeaseSweep {
 }
 
 impl Service {
-    /// Returns whether the cluster has reached the feature level of target leases.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
-    pub async fn has_target_leases(&self) -> Result<bool, S3Error> {
-        self.path.views.has_level(LEVEL_OF_TARGET_LEASES).await
-    }
-
     /// Authorizes the upload of chunks for an object. If its size is known, it must fit into the quotas.
     ///
     /// # Errors
@@ -140,7 +130,7 @@ impl Service {
     /// Ends a limited number of the target leases of an account. `from` is empty for the first step.
     ///
     /// # Errors
-    /// `NotImplemented` while an older release leads the metadata, and `ServiceUnavailable`.
+    /// `ServiceUnavailable`.
     #[boxed]
     pub async fn sweep_leases(&self, account: &str, from: Bytes) -> Result<LeaseSweep, S3Error> {
         let mut sweep = LeaseSweep {
@@ -152,14 +142,8 @@ impl Service {
                 account: account.to_owned(),
                 from: sweep.next.clone(),
             };
-            let found = match self.path.metadata.target_leases(query).await {
-                Ok(found) => found,
-                Err(QueryError::Protocol(_)) => {
-                    let message = "The metadata leader runs an older release, which cannot list leases. Finish the upgrade first.";
-                    return Err(S3Error::because(Code::NotImplemented, message));
-                }
-                Err(error) => return Err(error::of_query(error)),
-            };
+            let found = self.path.metadata.target_leases(query).await;
+            let found = found.map_err(error::of_query)?;
             if let Some(leases) = found.leases {
                 sweep.ended += self.propose_end(leases).await?;
             }

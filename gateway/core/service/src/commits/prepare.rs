@@ -82,8 +82,7 @@ impl Service {
         let key = &operation.key;
         let writing = operation.writing(Writing::asked(key, headers, None, None));
         let permit = self.permit_write(access, key, writing).await?;
-        self.check_additions(access, !headers.tags.is_empty(), headers.lock)
-            .await?;
+        self.check_new_lock(access, headers.lock).await?;
         let planned = wire::Attributes {
             storage_class: self
                 .class_of_new(access, headers.storage_class.as_deref())

@@ -99,11 +99,7 @@ impl Service {
             let access = permit.access();
             self.fetch_replaced(access, copy.key, !copy.conditions.is_empty())
                 .await?;
-            if let Some(algorithm) = copy.checksum {
-                self.require_algorithm(algorithm).await?;
-            }
-            let has_tags = copy.tags.is_some_and(|tags| !tags.is_empty());
-            self.check_additions(access, has_tags, copy.lock).await?;
+            self.check_new_lock(access, copy.lock).await?;
             let new = self.new_object(&permit, copy.acl).await?;
             let class = self.class_of_new(access, copy.storage_class).await?;
             if !copy.any_length || !source.shares_domain(access) {

@@ -7,7 +7,6 @@
 use std::ops::Range;
 
 use cairn_boxed::boxed;
-use cairn_data::content_digest::DigestFormat;
 use cairn_data::manifest::{self, ReferError, Referred};
 use cairn_data::session::Entered;
 use cairn_data::{error, writer};
@@ -184,8 +183,7 @@ impl Service {
         let view = self.path.views.get().await.map_err(error::of_query)?;
         let stamp = session.stamp(view.group);
         let layout = self.source_layout(source, range);
-        let digests = DigestFormat::of(&view);
-        let referred = manifest::refer(session, stamp, access.bucket().id, layout, digests).await;
+        let referred = manifest::refer(session, stamp, access.bucket().id, layout).await;
         referred.map_err(|error| match error {
             ReferError::Query(error) => Failure::Transfer(error::of_query(error)),
             ReferError::Commit(error) => error.into(),

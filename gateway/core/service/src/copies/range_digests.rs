@@ -15,7 +15,6 @@ use cairn_data::content_digest::UploadDigest;
 use cairn_data::documents::receipt_logs_of;
 use cairn_data::session::Entered;
 use cairn_data::{error, layout, range_checksum};
-use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_model::limits;
 use cairn_objects::digest::{Algorithm, Checksum, crc64nvme_etag, etag_digest};
 use cairn_objects::{Code, S3Error};
@@ -96,9 +95,6 @@ impl Service {
     }
 
     async fn has_receipts(&self, access: &BucketAccess) -> Result<bool, S3Error> {
-        if !self.path.views.has_level(LEVEL_OF_RECEIPTS).await? {
-            return Ok(false);
-        }
         let name = receipt_logs_of(access.bucket().id);
         Ok(self.documents.read::<IgnoredAny>(&name).await?.is_some())
     }
@@ -137,7 +133,7 @@ impl Service {
         Ok(RangeDigests {
             etag: verified.etag(),
             checksum: verified.checksum().clone(),
-            content: content.finish(self.digest_format().await?),
+            content: content.finish(),
         })
     }
 }

@@ -3,7 +3,6 @@
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::LEVEL_OF_ENCRYPTION;
 use cairn_model::kms_key::{DEFAULT_KEY, is_in_vault, is_key_id};
 use cairn_model::limits;
 use cairn_objects::encryption::KMS_ALIAS;
@@ -116,10 +115,9 @@ impl Service {
     /// Lists the KMS keys.
     ///
     /// # Errors
-    /// `NotImplemented` below the feature level of encryption, `ServiceUnavailable`.
+    /// `ServiceUnavailable`.
     #[boxed]
     pub async fn list_keys(&self) -> Result<Vec<KeyInfo>, S3Error> {
-        self.require_keys().await?;
         let mut all: Vec<KeyInfo> = Vec::new();
         loop {
             let query = wire::GetEncryptionKeys {
@@ -143,7 +141,6 @@ impl Service {
     /// `NoSuchKey`.
     #[boxed]
     pub async fn show_key(&self, id: &str) -> Result<KeyInfo, KeyError> {
-        self.require_keys().await?;
         let row = self.read_managed_key(id).await?;
         row.map(KeyInfo::from).ok_or(KeyError::NoSuchKey)
     }
@@ -167,7 +164,6 @@ impl Service {
             let message = "the keys whose ids begin with vault/ are in Vault: create the key there";
             return Err(KeyError::Invalid(message.to_owned()));
         }
-        self.require_keys().await?;
         match self.add_version(id, 1).await {
             // A deleted key keeps its ID.
             Err(CommitError::Refused {
@@ -185,7 +181,6 @@ impl Service {
     /// `Invalid`, `NoSuchKey`, `NotEnabled`.
     #[boxed]
     pub async fn change_key(&self, id: &str, change: KeyChange) -> Result<KeyInfo, KeyError> {
-        self.require_keys().await?;
         if id == DEFAULT_KEY && matches!(change, KeyChange::Disable | KeyChange::Delete(_)) {
             let message = format!(
                 "{DEFAULT_KEY} encrypts the objects for which nobody names a key: it can only be rotated"
@@ -218,12 +213,5 @@ impl Service {
         };
         self.change_managed_key(id, change).await?;
         self.show_key(id).await
-    }
-
-    async fn require_keys(&self) -> Result<(), S3Error> {
-        self.path
-            .views
-            .require_level(LEVEL_OF_ENCRYPTION, "KMS keys", "managing them")
-            .await
     }
 }

@@ -5,7 +5,6 @@
 use cairn_boxed::boxed;
 use cairn_identity::owner_of;
 use cairn_keys::DataKey;
-use cairn_model::format_version::LEVEL_OF_ENCRYPTION;
 use cairn_model::kms_key::DEFAULT_KEY;
 use cairn_objects::encryption::{
     CustomerKey, EncryptionContext, KmsRequest, RequestedEncryption, ShownEncryption,
@@ -55,7 +54,7 @@ impl Service {
     /// Creates the keys of a new object or upload. Returns `None` if it is not encrypted.
     ///
     /// # Errors
-    /// `AccessDenied`, `NotImplemented` below the feature level of encryption, and the errors of the key service.
+    /// `AccessDenied`, and the errors of the key service.
     #[boxed]
     pub(crate) async fn new_encryption(
         &self,
@@ -85,11 +84,6 @@ impl Service {
         chosen: &RequestedEncryption,
         data_key: DataKey,
     ) -> Result<ObjectEncryption, S3Error> {
-        let what = "Encrypted objects";
-        self.path
-            .views
-            .require_level(LEVEL_OF_ENCRYPTION, what, "encrypting them")
-            .await?;
         self.encryption.note_use();
         match chosen {
             RequestedEncryption::S3 => {

@@ -12,17 +12,13 @@ impl Service {
     /// not exist at that time, so several queries may be necessary before there is anything to show.
     ///
     /// # Errors
-    /// `InvalidArgument` for a time that the bucket does not know; `NotImplemented` below the feature
-    /// level of versions; `ServiceUnavailable`.
+    /// `InvalidArgument` for a time that the bucket does not know; `ServiceUnavailable`.
     pub(super) async fn past_objects(
         &self,
         bucket: &wire::Bucket,
         mut query: wire::ListObjects,
         time: Option<Timestamp>,
     ) -> Result<wire::ListAnswer, S3Error> {
-        // Older builds would ignore the time and list the present.
-        self.require_versions("Reads of the past", "listing objects as they were")
-            .await?;
         if time.is_some() && query.snapshot.is_some() {
             return Err(bucket_snapshots::has_no_past());
         }

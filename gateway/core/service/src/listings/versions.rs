@@ -5,7 +5,6 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::RowVersion;
-use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_objects::digest::Algorithm;
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
@@ -137,7 +136,7 @@ impl Service {
         if list.limit == 0 {
             return Ok(VersionPage::default());
         }
-        if access.snapshot().is_some() || !self.path.views.has_level(LEVEL_OF_VERSIONS).await? {
+        if access.snapshot().is_some() {
             return null_versions(self.list_objects(&access.for_store(), list).await?);
         }
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
@@ -213,7 +212,7 @@ fn end_of_page(
     (!row_version.is_empty()).then(|| VersionId::of_row(has_versions, row_version))
 }
 
-/// Converts a page of a snapshot, or of a cluster below the feature level of versions.
+/// Converts a page of a snapshot.
 fn null_versions(page: ObjectPage) -> Result<VersionPage, S3Error> {
     let listed = page.objects.answer.listed();
     let listed = listed.ok_or_else(|| S3Error::new(Code::InternalError))?;

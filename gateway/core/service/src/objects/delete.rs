@@ -9,7 +9,6 @@ use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Entered;
 use cairn_data::{WriteError, error};
-use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_model::limits;
 use cairn_objects::conditions::{DeleteConditions, WriteConditions};
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
@@ -57,8 +56,6 @@ pub struct DeletedObject {
 enum Removal {
     Object(wire::DeleteItem),
     Version(wire::DeleteVersion),
-    /// There is no such version.
-    Nothing,
 }
 
 /// The result of one deletion.
@@ -75,19 +72,17 @@ impl DeleteObject<'_> {
 }
 
 impl DeletePermit<'_> {
-    /// Returns what has to be removed. `has_versions` tells whether the cluster has reached the level of
-    /// versions. Below it, all objects are null versions.
-    fn removal(&self, named: Option<VersionId>, has_versions: bool) -> Removal {
+    /// Returns what has to be removed.
+    fn removal(&self, named: Option<VersionId>) -> Removal {
         let key = to_bytes(self.object().key);
         let conditions = attributes::delete_conditions(self.object().conditions);
         match named {
-            Some(id) if has_versions => Removal::Version(wire::DeleteVersion {
+            Some(id) => Removal::Version(wire::DeleteVersion {
                 key,
                 version: to_row_version(id),
                 conditions,
             }),
-            Some(VersionId::Id(_)) => Removal::Nothing,
-            Some(VersionId::Null) | None => Removal::Object(wire::DeleteItem { key, conditions }),
+            None => Removal::Object(wire::DeleteItem { key, conditions }),
         }
     }
 }
@@ -115,12 +110,10 @@ impl Service {
         } else {
             self.check_version_deletion(access, object.key).await?;
         }
-        let has_versions = named.is_some() && self.path.views.has_level(LEVEL_OF_VERSIONS).await?;
         let bucket = access.bucket().id;
-        let mut command = match permit.removal(named, has_versions) {
+        let mut command = match permit.removal(named) {
             Removal::Object(item) => delete_objects(bucket, vec![item]),
             Removal::Version(item) => delete_versions(bucket, vec![item], object.bypass_governance),
-            Removal::Nothing => return Ok(DeletedObject::default()),
         };
         access.name_settings(&mut command);
         let proposed = self.enter().await?.propose(command).await;
@@ -174,7 +167,7 @@ impl Service {
             return Err(S3Error::because(Code::InvalidRequest, message));
         }
         let mut conditions = attributes::conditions(conditions);
-        self.guard_import(access, key, &mut conditions).await?;
+        access.guard_import(&mut conditions);
         let command = Command::DeleteObjects(wire::DeleteObjects {
             bucket: access.bucket().id,
             items: vec![wire::DeleteItem {
@@ -219,8 +212,6 @@ impl Service {
             // Boxed, because requests rarely take this path and would all reserve the memory for it.
             Box::pin(self.fetch_deleted(access, &permitted)).await?;
         }
-        let names_version = objects.iter().any(|object| object.version_id.is_some());
-        let has_versions = names_version && self.path.views.has_level(LEVEL_OF_VERSIONS).await?;
         let mut results = Vec::with_capacity(objects.len());
         let (mut items, mut versions, mut bypassed) = (Vec::new(), Vec::new(), Vec::new());
         for (at, permit) in permits.into_iter().enumerate() {
@@ -230,13 +221,12 @@ impl Service {
                 let named = object.named();
                 let named = named.map_err(|_| S3Error::new(Code::NoSuchVersion))?;
                 let place = Place { at, named };
-                match permit.removal(named, has_versions) {
+                match permit.removal(named) {
                     Removal::Object(item) => items.push((place, item)),
                     Removal::Version(item) if object.bypass_governance => {
                         bypassed.push((place, item));
                     }
                     Removal::Version(item) => versions.push((place, item)),
-                    Removal::Nothing => {}
                 }
                 Ok(DeletedObject::default())
             }));

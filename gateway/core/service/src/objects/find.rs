@@ -16,7 +16,6 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_model::bucket_snapshot::GONE_MS;
-use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_rpc::read_index::{self, SharedRows};
@@ -337,29 +336,15 @@ impl Service {
         query: wire::FindObject,
         version: Version,
     ) -> Result<wire::FoundAnswer, S3Error> {
-        let metadata = &self.path.metadata;
-        if matches!(version, Version::AsOf(_)) {
-            let what = "Reads of the past";
-            self.require_versions(what, "reading objects as they were")
-                .await?;
-        }
-        if self.path.views.has_level(LEVEL_OF_VERSIONS).await? {
-            let query = wire::FindVersion {
-                bucket: query.bucket,
-                key: query.key,
-                chunks: query.chunks,
-                bare: query.bare,
-                which: version.which(),
-            };
-            return metadata.find_version(query).await.map_err(error::of_query);
-        }
-        // All objects are null versions, and the metadata may not know the other query.
-        let answer = metadata.find(query).await.map_err(error::of_query)?;
-        let is_named = version == Version::Id(VersionId::Null);
-        Ok(wire::FoundAnswer {
-            object: answer.object.filter(|_| is_named),
-            ..answer
-        })
+        let query = wire::FindVersion {
+            bucket: query.bucket,
+            key: query.key,
+            chunks: query.chunks,
+            bare: query.bare,
+            which: version.which(),
+        };
+        let answer = self.path.metadata.find_version(query).await;
+        answer.map_err(error::of_query)
     }
 
     /// Reads the row of a version, and decides on a read of one of its facets.

@@ -1,13 +1,11 @@
 //! Writes an object.
 
 use cairn_boxed::boxed;
-use cairn_data::content_digest::DigestFormat;
 use cairn_data::session::Entered;
 use cairn_data::writer::{self, Source, Written};
 use cairn_data::{WriteError, error, manifest};
-use cairn_model::format_version::LEVEL_OF_EXTENDED_CHECKSUMS;
 use cairn_objects::conditions::WriteConditions;
-use cairn_objects::digest::{Algorithm, ObjectChecksum, Verified};
+use cairn_objects::digest::{ObjectChecksum, Verified};
 use cairn_objects::encryption::{RequestedEncryption, ShownEncryption};
 use cairn_objects::lifecycle::Expiry;
 use cairn_objects::object_headers::ObjectHeaders;
@@ -139,8 +137,7 @@ impl Service {
             self.fetch_replaced(access, key, !conditions.is_empty())
                 .await?;
         }
-        let has_tags = !headers.tags.is_empty();
-        self.check_additions(access, has_tags, headers.lock).await?;
+        self.check_new_lock(access, headers.lock).await?;
         let decided = self.new_object(permit, acl.as_ref()).await?;
         let named_class = headers.storage_class.take();
         let class = self.class_of_new(access, named_class.as_deref()).await?;
@@ -206,30 +203,10 @@ impl Service {
         let form = crypto::stored_form(encryption, self.entropy.as_ref())?;
         let stored = writer::write(&self.path, session, access.bucket(), class, form, body).await;
         let (session, written, verified) = stored.map_err(error::of_write)?;
-        let checksum = verified.declared().unwrap_or(verified.checksum());
-        self.require_algorithm(checksum.algorithm()).await?;
         #[cfg(debug_assertions)]
         let session = self.simulate_commit_in_another_session(session).await?;
         self.traffic.received.add_object(access, written.length);
         Ok((session, written, verified))
-    }
-
-    /// Checks that all gateways of the cluster know a checksum algorithm.
-    pub(crate) async fn require_algorithm(&self, algorithm: Algorithm) -> Result<(), S3Error> {
-        if !algorithm.is_extended() {
-            return Ok(());
-        }
-        let what = "SHA-512, MD5 and XXHash checksums";
-        let views = &self.path.views;
-        views
-            .require_level(LEVEL_OF_EXTENDED_CHECKSUMS, what, "storing them")
-            .await
-    }
-
-    /// Returns the form in which the cluster stores the digests of new contents.
-    pub(crate) async fn digest_format(&self) -> Result<DigestFormat, S3Error> {
-        let view = self.path.views.get().await.map_err(error::of_query)?;
-        Ok(DigestFormat::of(&view))
     }
 
     /// Returns the content of a command that commits stored bytes. A long manifest is staged in the
@@ -281,8 +258,7 @@ impl Service {
             ..object.attributes
         };
         let mut conditions = conditions;
-        let prepared = self.prepare_imported_commit(access, key, &attributes, &mut conditions);
-        prepared.await.map_err(WriteError::Body)?;
+        access.prepare_imported_commit(&attributes, &mut conditions);
         let expires = !access.settings().rules.actions.is_empty();
         let judged = expires.then(|| attributes.clone());
         let command = wire::PutObject {

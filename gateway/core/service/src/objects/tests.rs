@@ -201,28 +201,3 @@ async fn a_bucket_knows_its_past_since_its_versioning_was_enabled() {
     }
     assert_eq!(errors_at(&fixture, since).await, [None, None]);
 }
-
-/// Metadata nodes of that level do not know the commands and queries about versions.
-#[tokio::test]
-async fn below_its_feature_level_a_cluster_has_null_versions_only() {
-    let fixture = Fixture::at_level(5, false).await;
-    let refused = fixture.set_versioning(Enabled).await.err();
-    let past = errors_at(&fixture, fixture.now()).await;
-    for error in past.into_iter().chain([refused]) {
-        let error = error.unwrap();
-        assert_eq!(error.code(), Code::NotImplemented);
-        assert!(error.message().contains("feature level 6"), "{error}");
-    }
-    assert_eq!(fixture.write("key", "one").await, None);
-    assert_eq!(fixture.read("key", NULL).await.unwrap(), "one");
-    let unknown = VersionId::parse("000100000000000000010000").unwrap();
-    let missing = fixture.read("key", Version::Id(unknown)).await;
-    assert_eq!(refusal(missing), Some(Code::NoSuchVersion));
-    let nothing = Ok(DeletedObject::default());
-    assert_eq!(fixture.delete("key", Some(unknown)).await, nothing);
-    assert_eq!(ids(&fixture).await, [VersionId::Null]);
-    let deleted = fixture.delete("key", Some(VersionId::Null)).await;
-    assert_eq!(deleted, nothing);
-    let gone = fixture.read("key", Version::Newest).await;
-    assert_eq!(refusal(gone), Some(Code::NoSuchKey));
-}

@@ -6,15 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_SOURCE_TIMES;
 use cairn_objects::settings::ImportSource;
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 
 use super::{OldObject, away};
 use crate::listings::{ListObjects, is_imported};
-use crate::objects::{Version, to_bytes};
-use crate::{BucketAccess, Service, attributes};
+use crate::{BucketAccess, Service};
 
 /// Returns whether the newest version of a key is a client's, or the copy of the source's object. An earlier import can have left
 /// an outdated copy, and an imported delete marker stands for an object that could not be copied.
@@ -23,54 +21,28 @@ fn accounts_for(newest: &wire::ListedVersion, object: &OldObject) -> bool {
     !is_imported(newest) || (is_copy && !newest.delete_marker)
 }
 
-impl Service {
+impl BucketAccess {
     /// Prepares the commit of a version, if an import writes the version.
-    ///
-    /// # Errors
-    /// `PreconditionFailed` if the newest version of the key is a client's.
-    pub(crate) async fn prepare_imported_commit(
+    pub(crate) fn prepare_imported_commit(
         &self,
-        access: &BucketAccess,
-        key: &ObjectKey,
         new: &wire::Attributes,
         conditions: &mut Option<wire::Conditions>,
-    ) -> Result<(), S3Error> {
-        if new.original_ms == 0 {
-            return Ok(());
+    ) {
+        if new.original_ms != 0 {
+            self.guard_import(conditions);
         }
-        self.guard_import(access, key, conditions).await
     }
 
-    /// As [`Service::prepare_imported_commit`], for a version or delete marker that is known to be imported.
-    #[boxed]
-    pub(crate) async fn guard_import(
-        &self,
-        access: &BucketAccess,
-        key: &ObjectKey,
-        conditions: &mut Option<wire::Conditions>,
-    ) -> Result<(), S3Error> {
+    /// As [`BucketAccess::prepare_imported_commit`], for a version or delete marker that is known to be imported.
+    pub(crate) fn guard_import(&self, conditions: &mut Option<wire::Conditions>) {
         let conditions = conditions.get_or_insert_default();
-        access.guard_versions(conditions);
+        self.guard_versions(conditions);
         // A recovery from a backup is meant to go on top of what clients have done.
-        if !access.is_import() {
-            return Ok(());
-        }
-        conditions.if_no_client_version = true;
-        if self.path.views.has_level(LEVEL_OF_SOURCE_TIMES).await? {
-            return Ok(());
-        }
-        // During an upgrade, the metadata can at best refuse a delete marker, and every marker is later than this time. A lookup
-        // misses only a write at the moment of the commit.
-        conditions.if_not_deleted_since_ms = 1;
-        let newest = self
-            .named_row(access, to_bytes(key), Version::Newest)
-            .await?;
-        if newest.is_some_and(|row| !attributes::is_imported(&row)) {
-            return Err(S3Error::new(Code::PreconditionFailed));
-        }
-        Ok(())
+        conditions.if_no_client_version |= self.is_import();
     }
+}
 
+impl Service {
     /// Refuses a page of versions that lacks objects of a source without versions. Clients ask for such a page only because the
     /// import has suspended the versioning, and take it for the list of all objects.
     ///

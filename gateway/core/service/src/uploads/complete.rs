@@ -155,8 +155,7 @@ impl Service {
             };
             let attributes = upload.row.attributes.unwrap_or_default();
             if let Some(new) = &command.attributes {
-                self.prepare_imported_commit(access, key, new, &mut command.conditions)
-                    .await?;
+                access.prepare_imported_commit(new, &mut command.conditions);
             }
             let session = self.enter().await?;
             #[cfg(debug_assertions)]

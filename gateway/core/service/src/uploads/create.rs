@@ -69,10 +69,7 @@ impl Service {
             .permit_write(access, create.key, create.writing())
             .await?;
         let access = permit.access();
-        self.require_algorithm(create.checksum.algorithm()).await?;
-        let has_tags = !create.headers.tags.is_empty();
-        self.check_additions(access, has_tags, create.headers.lock)
-            .await?;
+        self.check_new_lock(access, create.headers.lock).await?;
         let acl = create.acl.as_ref();
         let acl = self.requested_list(access, create.key, acl).await?;
         let class = create.headers.storage_class.as_deref();

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::digest::{Algorithm, MultipartChecksum};
 use cairn_objects::{ObjectKey, S3Error};
@@ -173,25 +172,18 @@ impl Service {
         key: &ObjectKey,
         upload: Bytes,
     ) -> Result<Option<wire::Object>, S3Error> {
-        if !self.path.views.has_level(LEVEL_OF_VERSIONS).await? {
-            // Each key has one version.
-            let object = self.object_row(access, to_bytes(key)).await?;
-            return Ok(object.filter(|object| is_from(object, &upload)));
-        }
         let bucket = access.bucket();
         let query = wire::FindVersion {
             bucket: bucket.name.clone(),
             key: to_bytes(key),
             chunks: 0,
             bare: true,
-            which: Some(Which::Upload(upload.clone())),
+            which: Some(Which::Upload(upload)),
         };
         let answer = self.path.metadata.find_version(query).await;
         let answer = answer.map_err(error::of_query)?;
         // Another bucket may have got the name.
         let is_same = answer.bucket.is_some_and(|found| found.id == bucket.id);
-        // Older metadata nodes return the newest version, whatever it was made from.
-        let object = answer.object.filter(|object| is_from(object, &upload));
-        Ok(object.filter(|_| is_same).map(|object| *object))
+        Ok(answer.object.filter(|_| is_same).map(|object| *object))
     }
 }

@@ -78,8 +78,7 @@ impl Service {
     /// # Errors
     /// `AccessDenied`, `NoSuchUpload`, `NoSuchPart`, `InvalidRange`, `ServiceUnavailable`;
     /// `InvalidRequest` for an object whose parts were uploaded with gaps between their numbers, and with SSE-C;
-    /// the errors of KMS keys;
-    /// `NotImplemented` for an open upload while metadata nodes run an older release.
+    /// the errors of KMS keys.
     #[boxed]
     pub async fn get_part(
         &self,
@@ -168,10 +167,8 @@ impl Service {
                 None => Ok(None),
             };
         };
-        let Some(part) = answer.contents.into_iter().next() else {
-            let what = "GetPart for an open upload, while metadata nodes run an older release,";
-            return Err(S3Error::not_implemented(what));
-        };
+        let part = answer.contents.into_iter().next();
+        let part = part.ok_or_else(|| S3Error::new(Code::InternalError))?;
         let algorithm = upload.checksum().algorithm();
         let info = PartInfo {
             is_completed: false,

@@ -158,13 +158,9 @@ impl Service {
         let row = answer.parts.into_iter().next();
         let row = row.filter(|row| row.number == listed.number && row.etag == listed.etag);
         let row = row.ok_or_else(|| S3Error::new(Code::InvalidPart))?;
-        match answer.contents.into_iter().next() {
-            Some(part) => Ok((part, row.length)),
-            None => {
-                let what = "Another checksum than that of the parts, while metadata nodes run an older release,";
-                Err(S3Error::not_implemented(what))
-            }
-        }
+        let part = answer.contents.into_iter().next();
+        let part = part.ok_or_else(|| S3Error::new(Code::InternalError))?;
+        Ok((part, row.length))
     }
 }
 

@@ -5,7 +5,6 @@
 
 use cairn_data::error;
 use cairn_model::Incarnation;
-use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 
@@ -26,11 +25,8 @@ impl Service {
         if let Some(mark) = self.upload_mark.get("", now) {
             return Ok(mark);
         }
-        let mut member = 0;
-        if self.path.views.has_level(LEVEL_OF_FAILOVER).await? {
-            let progress = self.path.metadata.site_progress(wire::GetSiteProgress {});
-            member = progress.await.map_err(error::of_query)?.member;
-        }
+        let progress = self.path.metadata.site_progress(wire::GetSiteProgress {});
+        let member = progress.await.map_err(error::of_query)?.member;
         let mark = if member == 0 { 0 } else { mark_of(member) };
         self.upload_mark.put("", now, Some(&mark));
         Ok(mark)

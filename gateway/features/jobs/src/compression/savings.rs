@@ -2,7 +2,6 @@
 
 use cairn_api::compression::Savings;
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_COMPRESSION;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_service::usage::{Holders, Usage};
@@ -21,18 +20,10 @@ impl CompressionControl<'_> {
     /// Returns what compression and deduplication save.
     ///
     /// # Errors
-    /// `NotImplemented` below the feature level of compression, and `ServiceUnavailable`.
+    /// `ServiceUnavailable`.
     #[boxed]
     pub async fn savings(&self) -> Result<Savings, S3Error> {
         let service = self.0.service();
-        let views = &service.path.views;
-        views
-            .require_level(
-                LEVEL_OF_COMPRESSION,
-                "The totals of savings",
-                "reading them",
-            )
-            .await?;
         let mut savings = Savings::default();
         let mut in_chunks: u64 = 0;
         let mut next = Some(String::new());
@@ -44,15 +35,11 @@ impl CompressionControl<'_> {
             }
             next = page.next;
         }
-        let Some(chunks) = service
-            .cluster()
-            .read_repair()
-            .await?
-            .filter(|state| !state.counting)
-        else {
+        let chunks = service.cluster().read_repair().await?;
+        if chunks.counting {
             let why = "The chunks are still being counted after an upgrade.";
             return Err(S3Error::because(Code::ServiceUnavailable, why));
-        };
+        }
         savings.saved_by_deduplication = in_chunks.saturating_sub(chunks.chunk_bytes);
         savings.saved_by_compression = chunks.saved_bytes;
         let problem = buckets::problem(service).await?;
