@@ -156,7 +156,7 @@ impl StatusReport {
             Err(error) => {
                 let mut text = sentence(&error.to_string());
                 if !error.has_code("ServiceUnavailable") {
-                    text += " They need the credentials of an operator, and a server of release 0.4.0 or later.";
+                    text += " They need the credentials of an operator.";
                 }
                 return self.problems.push(Problem::new(
                     Severity::Warning,

@@ -11,7 +11,7 @@ import (
 // partLength is the length of the parts and ranges of objects that do not travel as chunks.
 const partLength = 8 << 20
 
-const chunksDenied = "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks"
+const chunksDenied = "a policy denies chunks, or the bucket belongs to another account"
 
 const blindly = "is written without a comparison, and does not keep an old object's KMS key"
 
@@ -220,11 +220,6 @@ func (o object) list(ctx context.Context) (whole listing, _ error) {
 		query := values{"versionId": o.version, "offset": strconv.FormatInt(whole.Next, 10)}
 		wanted := call{method: "GET", path: "/cas/objects" + o.path(), query: query, headers: o.asBase(0)}
 		got, err := o.client.exchange(ctx, wanted, nil, &page)
-		if got.status == 501 {
-			// Older stores refuse a base in this request.
-			wanted.headers = nil
-			got, err = o.client.exchange(ctx, wanted, nil, &page)
-		}
 		switch {
 		case err != nil && (got.status == 0 || isPassing(got.status)):
 			return listing{}, err

@@ -213,7 +213,7 @@ func (u upload) leasing(wanted call) call {
 }
 
 func (u upload) endLeases(ctx context.Context) {
-	// Leases also end with their time, and older stores do not know this request.
+	// Leases also end with their time, so a failure does not matter.
 	_, _ = u.client.send(ctx, u.leasing(call{method: "DELETE", path: "/cas/leases", hasAlternative: true}))
 }
 

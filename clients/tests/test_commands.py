@@ -118,13 +118,6 @@ def test_reading_and_writing_are_enough_for_deltas(command, proxy, s3, iam, buck
     assert read(tmp_path)["old"] == b"new" + old and stored(key) == b"piped" + old
 
 
-def test_a_store_that_knows_no_base_still_lists_chunks(command, proxy, s3, bucket, url):
-    s3.put_object(Bucket=bucket, Key="a", Body=(content := noise(bucket, MIB)))
-    proxy.before = lambda sent: "/cas/objects" in sent.path and "x-cairn-base" in sent.headers and sent.reply(501, b"")
-    assert command("cp", f"{url}a", "-").stdout == content
-    assert proxy.requests[-1].startswith("GET /cas/chunks/")
-
-
 def test_an_earlier_version_is_the_base_of_its_download(command, proxy, s3, iam, bucket, url):
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     version = s3.put_object(Bucket=bucket, Key="a", Body=(old := noise(bucket, MIB)))["VersionId"]
@@ -428,7 +421,7 @@ def test_settings_are_found_where_aws_cli_finds_them(command, proxy, iam, bucket
     issued["Expiration"] = (role["CreateDate"] + timedelta(hours=1)).isoformat()
     config = f"""\ufeff; a comment
         [default]
-        endpoint_url = {proxy.endpoint}  # another one
+        endpoint_url = {proxy.endpoint}
         [profile "a role"]
         role_arn={role["Arn"]}
         source_profile = default
@@ -458,6 +451,11 @@ def test_plain_http_goes_through_its_proxy_without_a_tunnel(command, proxy, buck
     assert all(" http://store.invalid/" in request for request in proxy.requests)
     command("admin", "user", "list", no_proxy="other", **variables)
     assert proxy.requests[0].startswith("GET http://store.invalid/v1/")
+
+
+def test_administration_refuses_a_proxy_that_it_cannot_use(command):
+    variables = {"CAIRN_ENDPOINT": "http://store.invalid", "http_proxy": "socks5://127.0.0.1:1", "no_proxy": "other"}
+    assert "a proxy is http://HOST:PORT" in command("admin", "user", "list", code=1, **variables).stderr
 
 
 def test_administration_uses_a_profile_on_request_or_without_credentials(command, proxy, bucket, tmp_path):

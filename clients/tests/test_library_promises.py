@@ -37,7 +37,7 @@ def test_an_equal_file_is_not_written_whoever_uploaded_it(library, proxy, s3, bu
 def test_a_user_who_is_denied_chunks_is_told_why_all_travels(library, proxy, bucket, stored, tmp_path):
     (tmp_path / "a").write_bytes(content := noise(bucket, MIB))
     proxy.before = lambda exchange: exchange.path.startswith("/cas/") and exchange.refuse(403, "AccessDenied")
-    assert "cairn:UseChunks" in warnings(library, "upload", path=tmp_path, url=f"s3://{bucket}/")
+    assert "a policy denies chunks" in warnings(library, "upload", path=tmp_path, url=f"s3://{bucket}/")
     assert stored("a") == content
 
 

@@ -85,16 +85,6 @@ def test_a_user_who_may_only_write_sends_a_file_once(client, is_encrypted, s3, b
     assert stored(KEY) == order["path"].read_bytes()
 
 
-def test_an_older_store_lists_chunks_without_a_base(client, proxy, order):
-    def refuse_base(exchange):
-        if exchange.requestline.startswith("GET /cas/objects") and "x-cairn-base" in exchange.headers:
-            exchange.refuse(501, "NotImplemented")
-
-    proxy.before = refuse_base
-    client("upload", **order)
-    assert client("upload", path=order["path"], url=order["url"] + "2")["transferred"] == 0
-
-
 def test_a_file_beyond_the_quota_does_not_travel(client, proxy, bucket, order):
     cairn("admin", "bucket", "quota", bucket, "--bytes", str(MIB - 1))
     client.refuses("QuotaExceeded", "upload", **order)

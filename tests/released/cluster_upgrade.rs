@@ -65,13 +65,13 @@ fn upgrade(cluster: &mut Cluster, released: &Path) {
     replace(&mut cluster.gateway(0).process, binary::cairn());
     cluster.wait_whole();
     builds.gateways[0] = Build::New;
-    builds.must_be_shown(cluster, Build::Released);
+    builds.must_be_shown(cluster);
 
     for voter in cluster.voters() {
         upgrade_node(cluster, voter);
         *builds.node(voter) = Build::New;
     }
-    builds.must_be_shown(cluster, Build::New);
+    builds.must_be_shown(cluster);
     for node in cluster.plain_nodes() {
         upgrade_node(cluster, node);
         *builds.node(node) = Build::New;
@@ -79,18 +79,18 @@ fn upgrade(cluster: &mut Cluster, released: &Path) {
 
     // Until the last process is upgraded, each one can go back.
     let last = cluster.plain_nodes().pop().expect("a node has no vote");
-    builds.must_be_shown(cluster, Build::New);
+    builds.must_be_shown(cluster);
     replace(&mut cluster.node(last).process, released);
     cluster.wait_whole();
     *builds.node(last) = Build::Released;
-    builds.must_be_shown(cluster, Build::New);
+    builds.must_be_shown(cluster);
     upgrade_node(cluster, last);
     *builds.node(last) = Build::New;
 
     replace(&mut cluster.gateway(1).process, binary::cairn());
     cluster.wait_whole();
     builds.gateways[1] = Build::New;
-    builds.must_be_shown(cluster, Build::New);
+    builds.must_be_shown(cluster);
 }
 
 /// Restarts a node with this build and waits until the cluster is complete again.

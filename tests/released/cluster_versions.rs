@@ -7,9 +7,6 @@ use cairn_tests::cluster::{Cluster, GATEWAYS, NODES};
 
 use crate::Build;
 
-/// The only release whose processes do not name their version.
-const WITHOUT_NAME: &str = "0.1.0";
-
 /// Which build each process runs.
 pub(crate) struct MixedBuilds {
     nodes: [Build; NODES],
@@ -34,16 +31,11 @@ impl MixedBuilds {
         self.nodes.get_mut(index).expect("the node exists")
     }
 
-    /// Checks what the first gateway shows, which must run this build. `voters` is the build of all voters.
-    pub(crate) fn must_be_shown(&self, cluster: &Cluster, voters: Build) {
-        let is_named = self.released != WITHOUT_NAME;
-        let shown = |build: Build| match (build, voters) {
-            (_, Build::Released) if !is_named => {
-                "version unknown: a metadata node of 0.1.0 or older answered"
-            }
-            (Build::Released, _) if !is_named => "version not reported: 0.1.0 or older",
-            (Build::Released, _) => &self.released,
-            (Build::New, _) => &self.new,
+    /// Checks what the first gateway shows, which must run this build.
+    pub(crate) fn must_be_shown(&self, cluster: &Cluster) {
+        let shown = |build: Build| match build {
+            Build::Released => self.released.as_str(),
+            Build::New => self.new.as_str(),
         };
         cluster.must_show_versions(&self.nodes.map(shown), &self.gateways.map(shown));
     }

@@ -7,7 +7,7 @@ use cairn_api::bucket_snapshots::{
 };
 use cairn_api::jobs::{Job, NewJob};
 use cairn_transfer::escaped;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Client, jobs};
 use crate::Fatal;
@@ -86,12 +86,11 @@ fn path(snapshot: &BucketSnapshotArgs) -> String {
 }
 
 fn list(client: &Client, bucket: &str) -> Result<(), Fatal> {
-    if console::is_json() {
-        // The fields that an older server lacks must not appear as if they were empty.
-        console::json(&client.fetch::<Value>(&path_of_all(bucket))?);
-        return Ok(());
-    }
-    let listing: BucketSnapshots = client.fetch(&path_of_all(bucket))?;
+    console::report(&client.fetch(&path_of_all(bucket))?, print_list);
+    Ok(())
+}
+
+fn print_list(listing: &BucketSnapshots) {
     console::table(
         &["name", "created", "objects", "state", "alias"],
         "The bucket has no snapshots.",
@@ -106,13 +105,12 @@ fn list(client: &Client, bucket: &str) -> Result<(), Fatal> {
             one.alias
         ));
     }
-    for schedule in schedules::all_in(listing) {
+    for schedule in &listing.schedules {
         if let Some(problem) = &schedule.problem {
             let schedule = schedules::title(&schedule.name);
             console::notice(format_args!("{schedule} fails: {problem}"));
         }
     }
-    Ok(())
 }
 
 fn diff(

@@ -241,8 +241,7 @@ fn summary_lines(overview: &ClusterOverview) -> Vec<String> {
     lines.extend(cluster.capacity.iter().flat_map(capacity_lines));
     lines.extend(overview.backups.iter().flat_map(status_lines));
     if cluster.nodes.is_empty() && !cluster.disks.is_empty() {
-        let build = cluster.server_build.as_ref();
-        let shown = build.map_or_else(|| UNREPORTED.to_owned(), |build| version(Some(build)));
+        let shown = version(cluster.server_build.as_ref());
         lines.push(format!("server\t{shown}"));
     }
     lines
@@ -318,9 +317,6 @@ fn capacity_lines(capacity: &Capacity) -> Vec<String> {
     lines
 }
 
-/// Shown for a process that runs and does not name its program.
-const UNREPORTED: &str = "version not reported: 0.1.0 or older";
-
 /// A metadata node that has just started calls no node missing for ten seconds. That is when an operator who upgrades
 /// a cluster decides whether the next node may stop.
 fn not_heard_yet(node: &Node) -> Option<String> {
@@ -335,20 +331,16 @@ fn not_heard_yet(node: &Node) -> Option<String> {
 
 /// The version and the commit of a process, or why they are not known.
 fn version(build: Option<&Build>) -> String {
-    let Some(build) = build else {
-        return "version unknown: a gateway of 0.1.0 or older answered".to_owned();
-    };
-    if let Some(version) = &build.version {
-        let commit = build.commit.as_deref().unwrap_or("unknown commit");
-        return printable(&format!("{version} ({commit})"));
+    match build.map(|build| (&build.version, build)) {
+        Some((Some(version), build)) => {
+            let commit = build.commit.as_deref().unwrap_or("unknown commit");
+            printable(&format!("{version} ({commit})"))
+        }
+        Some((None, build)) if build.state == BuildState::Away => {
+            "version unknown: the process is away".to_owned()
+        }
+        _ => "version unknown".to_owned(),
     }
-    let reason = match build.state {
-        BuildState::Unreported => UNREPORTED,
-        BuildState::Away => "version unknown: the process is away",
-        BuildState::Unknown => "version unknown: a metadata node of 0.1.0 or older answered",
-        BuildState::Reported | BuildState::Unrecognized(_) => "version unknown",
-    };
-    reason.to_owned()
 }
 
 fn word(text: &Option<String>) -> String {
@@ -519,10 +511,8 @@ mod tests {
         assert_eq!(shown(complete), "0.2.0 (1a2b3c4d)");
         let of_archive = r#"{"state":"reported","version":"0.2.0","commit":null}"#;
         assert_eq!(shown(of_archive), "0.2.0 (unknown commit)");
-        assert!(shown(r#"{"state":"unreported"}"#).ends_with("not reported: 0.1.0 or older"));
         assert!(shown(r#"{"state":"away"}"#).ends_with("the process is away"));
-        assert!(shown(r#"{"state":"unknown"}"#).contains("a metadata node of 0.1.0"));
-        assert!(shown("null").contains("a gateway of 0.1.0"));
+        assert_eq!(shown("null"), "version unknown");
     }
 
     #[test]

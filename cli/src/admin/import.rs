@@ -226,7 +226,7 @@ impl Importer<'_> {
             "secret_key": self.source.secret_key,
             "missing_keys": missing_keys,
         });
-        // Gateways of release 0.4.0 refuse the field.
+        // `submit` compares with stored specifications, which have the field only if it is true.
         if self.args.restore_deleted
             && let Some(fields) = specification.as_object_mut()
         {

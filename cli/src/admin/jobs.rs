@@ -23,9 +23,9 @@ use crate::{Fatal, console};
 pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
     match command {
         JobCommand::Submit(args) => submit(client, args.operation),
-        JobCommand::List { system: true } => list_system(client),
-        JobCommand::List { system: false } => {
-            console::report(&client.fetch("/v1/jobs")?, print_list);
+        JobCommand::List { system } => {
+            let list = client.fetch(&format!("/v1/jobs?system={system}"))?;
+            console::report(&list, print_list);
             Ok(())
         }
         JobCommand::Show {
@@ -42,19 +42,6 @@ pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
         JobCommand::Cancel { name, force: true } => steer(client, &name, "/cancel?force=true"),
         JobCommand::Cancel { name, force: false } => steer(client, &name, "/cancel"),
     }
-}
-
-fn list_system(client: &Client) -> Result<(), Fatal> {
-    let mut list: JobList = client.fetch("/v1/jobs?system=true")?;
-    // An older server ignores the parameter.
-    list.jobs.retain(|job| job.submitter.is_none());
-    console::report(&list, print_list);
-    if list.tasks.is_none() {
-        console::notice(
-            "The server runs an older release, which does not report its background tasks.",
-        );
-    }
-    Ok(())
 }
 
 fn print_list(list: &JobList) {
@@ -287,12 +274,7 @@ fn specify(operation: Operation) -> (JobArgs, &'static str, Value) {
             repair,
         } => {
             let objects = json!({ "versions": versions(which) });
-            // An older server refuses the field.
-            let specification = if repair {
-                json!({ "objects": objects, "repair": true })
-            } else {
-                json!({ "objects": objects })
-            };
+            let specification = json!({ "objects": objects, "repair": repair });
             (job, "verify", specification)
         }
     }

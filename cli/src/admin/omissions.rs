@@ -60,19 +60,16 @@ pub(super) fn lines(entries: &[Omission]) -> Vec<String> {
     lines
 }
 
-/// Returns the whole list. A server of an earlier release has none.
+/// Returns the whole list.
 pub(super) fn fetch(client: &Client) -> Result<Vec<Omission>, Fatal> {
-    match client.fetch::<OmissionList>(PATH) {
-        Err(error) if error.has_code("NotFound") => Ok(Vec::new()),
-        list => Ok(list?.omissions),
-    }
+    Ok(client.fetch::<OmissionList>(PATH)?.omissions)
 }
 
 /// Stores what a command has found. Returns the entries with their states.
 pub(super) fn record(client: &Client, found: FoundOmissions) -> Result<Vec<Omission>, Fatal> {
     match client.submit::<OmissionList>("POST", PATH, &found) {
-        // The server runs an earlier release, or the caller may only administer accounts.
-        Err(error) if error.has_code("NotFound") || error.has_code("AccessDenied") => {
+        // The caller may only administer accounts.
+        Err(error) if error.has_code("AccessDenied") => {
             console::notice(format_args!(
                 "The list of omissions was not updated: {error}"
             ));

@@ -54,14 +54,11 @@ pub(super) fn await_recoding(client: &Client, waiting: WaitArgs) -> Result<(), F
     }
     jobs::poll(|| {
         let repair: Repair = client.fetch("/v1/repair")?;
-        // Release 0.2.0 reports only the old schemes.
-        Ok(
-            if repair.recoding || repair.counting || !repair.old_codings.is_empty() {
-                ControlFlow::Continue(progress(&repair))
-            } else {
-                ControlFlow::Break(())
-            },
-        )
+        Ok(if repair.recoding || repair.counting {
+            ControlFlow::Continue(progress(&repair))
+        } else {
+            ControlFlow::Break(())
+        })
     })?;
     console::notice("All data has the erasure-coding scheme of its storage class.");
     Ok(())
@@ -89,8 +86,7 @@ fn warning_lines(repair: &Repair) -> impl Iterator<Item = String> {
 fn lines(repair: &Repair) -> Vec<String> {
     let mut lines: Vec<String> = repair.protection.iter().map(protection_line).collect();
     if repair.counting {
-        let unknown = "not known yet: the chunks are counted once the cluster has feature level 12";
-        lines.push(format!("data\t{unknown}"));
+        lines.push("data\tnot known yet: the chunks are still being counted".to_owned());
     } else if lines.is_empty() {
         lines.push("data\tnone on the disks".to_owned());
     }

@@ -22,7 +22,6 @@ pub(super) fn check(client: &Client, id: Option<&str>, waits: bool) -> Result<()
                 console::report(&check, |_| {
                     console::line(format_args!("node {node} may be stopped"))
                 });
-                warn_of_untested_disks(&check);
                 return Ok(());
             }
             Ok(check) => {
@@ -48,19 +47,4 @@ pub(super) fn check(client: &Client, id: Option<&str>, waits: bool) -> Result<()
         }
         std::thread::sleep(PAUSE);
     }
-}
-
-fn warn_of_untested_disks(check: &StopCheck) {
-    let which = match check.untested_nodes.as_deref() {
-        Some([]) => return,
-        Some(nodes) => format!(
-            "the disks of {} were not tested, because these nodes or the metadata leader run",
-            printable(&nodes.join(", "))
-        ),
-        None => "the other disks may not have been tested, because the server that answered runs"
-            .to_owned(),
-    };
-    console::notice(format_args!(
-        "WARNING: {which} 0.4.0 or older. Whether one of these disks has died while idle is unknown"
-    ));
 }

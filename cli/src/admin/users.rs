@@ -198,13 +198,7 @@ fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
         replace_keys: args.replace_keys,
         reopen: args.reopen,
     };
-    match client.submit("POST", USERS, &user) {
-        // An older server does not know the field.
-        Err(refused) if refused.to_string().contains("unknown field `replace_keys`") => {
-            post_to_older(client, user)?
-        }
-        posted => posted?,
-    };
+    client.submit::<User>("POST", USERS, &user)?;
     CreatedKey {
         user: &args.id,
         access_key: &keys.access_key,
@@ -241,24 +235,6 @@ fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
         );
     }
     Ok(())
-}
-
-/// Adds a user on an older server, which always replaces keys. The request is sent only if no other access key would
-/// stop working.
-fn post_to_older(client: &Client, user: NewUser) -> Result<User, Fatal> {
-    let mut known = users(client)?.into_iter();
-    if known.any(|known| known.id == user.id && known.access_key != user.access_key) {
-        let why = "the user exists and has other keys: --replace-keys puts these in their place, and the old ones stop working";
-        return Err(Fatal::new(user.id, why));
-    }
-    client.submit(
-        "POST",
-        USERS,
-        &NewUser {
-            replace_keys: true,
-            ..user
-        },
-    )
 }
 
 fn users(client: &Client) -> Result<Vec<User>, Fatal> {

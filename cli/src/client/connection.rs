@@ -79,7 +79,7 @@ impl StoreConnection {
         let route = if endpoint.is_local(uri.host().unwrap_or_default()) {
             Route::Direct
         } else {
-            proxy::route(&uri, settings.aws_use)?
+            proxy::route(&uri)?
         };
         let (sender, proxy) = match route {
             Route::Direct => (agent(None), None),

@@ -24,7 +24,6 @@ pub(crate) struct StoreSettings {
     /// The file with the trusted certificates, unless those of the system apply.
     pub(crate) cacert: Option<PathBuf>,
     pub(crate) region: String,
-    pub(super) aws_use: AwsUse,
     dir: Option<PathBuf>,
     endpoint_from: EndpointFrom,
     keys: KeysFrom,
@@ -94,7 +93,6 @@ impl StoreSettings {
             endpoint,
             cacert,
             region: region.unwrap_or_else(|| USUAL_REGION.to_owned()),
-            aws_use,
             dir: store,
             endpoint_from: sources.endpoint,
             keys: sources.keys,

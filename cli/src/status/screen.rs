@@ -243,21 +243,13 @@ fn verdict(report: &StatusReport) -> (Tone, String) {
 
 /// The sentence about the fault tolerance, and those for the line below it.
 fn tolerance(report: &StatusReport) -> (&str, &[String]) {
-    let cluster = report.overview.as_ref().map(|overview| &overview.cluster);
-    match cluster.map(|cluster| (&cluster.tolerance, &cluster.survival)) {
+    match report.tolerance() {
         // `/health` is another request, and can meet a failure a second earlier.
-        Some((Some(tolerance), _)) if report.is_less_tolerant() && !tolerance.degraded => (
+        Some(tolerance) if report.is_less_tolerant() && !tolerance.degraded => (
             "The fault tolerance is changing. Ask again in a few seconds.",
             &[],
         ),
-        Some((Some(tolerance), _)) => (&tolerance.summary, &tolerance.details),
-        Some((None, Some(survival))) if survival.losses_now.is_none() => {
-            ("Some data cannot be read.", &[])
-        }
-        Some((None, Some(_))) => (
-            "The server runs an older release, so see `cairn admin cluster` for the fault tolerance.",
-            &[],
-        ),
-        Some((None, None)) | None => ("The state of the data is unknown.", &[]),
+        Some(tolerance) => (&tolerance.summary, &tolerance.details),
+        None => ("The state of the data is unknown.", &[]),
     }
 }

@@ -35,7 +35,7 @@ pub(crate) fn with_fraction(last_modified: Timestamp, version_id: Option<&str>) 
 }
 
 /// Makes `modified` the time that selects the version, if the entry has the `Last-Modified` of S3 there. Such entries come
-/// from searches of the current objects, from backups and from releases before 0.5.
+/// from searches of the current objects and from backups.
 pub fn show_commit_time(entry: &mut CatalogEntry) {
     let of_id = || commit_time(entry.version_id.as_deref()).map(Timestamp::to_iso8601);
     if entry.last_modified.is_none()
@@ -70,12 +70,6 @@ impl RemoteStore<'_> {
     /// The store refuses it or does not answer.
     pub fn search(&self, query: &CatalogQuery) -> Result<CatalogPage> {
         let answer = self.send("GET", &format!("/v1/catalog?{}", query.0), NO_HEADERS, &[])?;
-        if answer.status == 404 && answer.refusal().what == "NotFound" {
-            return Err(TransferError::new(
-                "the store",
-                "its release has no catalog",
-            ));
-        }
         let mut page: CatalogPage = serde_json::from_slice(&answer.success()?.body)
             .map_err(|error| TransferError::new("the answer", error))?;
         page.entries.iter_mut().for_each(show_commit_time);

@@ -11,7 +11,7 @@ use crate::{
 };
 
 pub(crate) const IS_ENCRYPTED: &str = "it travels whole, because it is encrypted";
-pub(crate) const IS_DENIED: &str = "it travels whole, because the store denies its chunks. Either a policy restricts the transfer, or the bucket belongs to another account. Older stores need the permission cairn:UseChunks";
+pub(crate) const IS_DENIED: &str = "it travels whole, because the store denies its chunks. Either a policy restricts the transfer, or the bucket belongs to another account";
 const IS_UNLISTED: &str = "it travels whole, because the store does not list its chunks";
 
 /// A bucket of the account.
@@ -230,11 +230,7 @@ impl RemoteStore<'_> {
         loop {
             let path = format!("/cas/objects{}offset={end}", self.path_to_read(object));
             let base = object.as_base(self.asked_version(None), end);
-            let mut answer = self.send("GET", &path, &base, &[])?;
-            if answer.status == 501 {
-                // Older stores refuse the header in this one request.
-                answer = self.send("GET", &path, NO_HEADERS, &[])?;
-            }
+            let answer = self.send("GET", &path, &base, &[])?;
             let Ok(page) = serde_json::from_slice::<ChunkPage>(&answer.body) else {
                 return Ok(without_pieces(
                     match answer.json("/error/details/accepts_chunks") {

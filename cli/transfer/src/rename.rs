@@ -114,7 +114,7 @@ impl MoveOrder<'_> {
         Ok(())
     }
 
-    /// Returns whether an object was replaced. Stores below feature level 24 do not tell.
+    /// Returns whether an object was replaced. Other S3 stores do not tell.
     fn rename(&self, from: &ObjectName, to: &ObjectName) -> Result<Option<bool>> {
         let token = random_text() + &random_text();
         // `RenameObject` refuses the object that marks a folder.

@@ -34,8 +34,7 @@ export interface Listing {
 }
 
 const BLINDLY = "is written without a comparison, and does not keep an old object's KMS key";
-export const DENIED =
-  "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks";
+export const DENIED = "a policy denies chunks, or the bucket belongs to another account";
 
 export const hidesHashes = (listing: Listing): boolean => listing.chunks.some((piece) => /^0+$/.test(piece.sha256));
 
@@ -170,9 +169,7 @@ export class StoredObject {
       return { ...whole, isOfOtherOrigin: true };
     for (let offset: number | null = 0; offset !== null; ) {
       const query: Values = { versionId: this.versionId, offset };
-      let answer = await this.store.send("GET", `/cas/objects${this.path}`, { query, headers: this.asBase() });
-      // Older stores refuse a base in this request.
-      if (answer.status === 501) answer = await this.store.send("GET", `/cas/objects${this.path}`, { query });
+      const answer = await this.store.send("GET", `/cas/objects${this.path}`, { query, headers: this.asBase() });
       if (PASSING.includes(answer.status)) throw answer.failure();
       if (answer.status !== 200) {
         const accepts = answer.refusal().details?.accepts_chunks;

@@ -183,7 +183,7 @@ export class Upload {
 
   async #endLeases(): Promise<void> {
     const call = { headers: this.#lease, hasAlternative: true };
-    // Leases also end with their time, and older stores do not know this request.
+    // Leases also end with their time, so a failure does not matter.
     await this.target.store.send("DELETE", "/cas/leases", call).catch(() => undefined);
   }
 

@@ -4,7 +4,7 @@
 //! their comments. So the name of a type is the name of its schema, and must be unique in this crate.
 //!
 //! Programs depend on the names and types of the fields. A new field of a response needs `#[serde(default)]`, because
-//! the command line also talks to servers of earlier releases. Only requests refuse unknown fields.
+//! the command line also talks to servers of the previous release. Only requests refuse unknown fields.
 
 pub mod accounts;
 pub mod anonymous;
@@ -38,15 +38,4 @@ pub mod trace;
 pub mod typed;
 pub mod usage;
 
-/// Quotes a text, unless a shell takes it as one plain word.
-#[must_use]
-pub fn shell_word(text: &str) -> String {
-    if text
-        .chars()
-        .all(|letter| letter.is_alphanumeric() || "/:@._-".contains(letter))
-    {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
-}
+pub use cairn_model::typed::shell_word;

@@ -32,22 +32,10 @@ pub(super) fn run(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// A named schedule has a route of its own, so that an older server cannot mistake it for the default schedule.
 fn path(args: &ScheduleArgs) -> String {
     let bucket = escaped(&args.bucket);
-    match args.name.as_deref() {
-        None | Some(DEFAULT_SCHEDULE) => format!("/v1/buckets/{bucket}/snapshot-schedule"),
-        Some(name) => format!("/v1/buckets/{bucket}/snapshot-schedules/{}", escaped(name)),
-    }
-}
-
-/// Returns the schedules of a bucket. Older servers list only the default schedule.
-pub(super) fn all_in(listing: BucketSnapshots) -> Vec<BucketSnapshotSchedule> {
-    if listing.schedules.is_empty() {
-        listing.schedule.into_iter().collect()
-    } else {
-        listing.schedules
-    }
+    let name = escaped(args.name.as_deref().unwrap_or(DEFAULT_SCHEDULE));
+    format!("/v1/buckets/{bucket}/snapshot-schedules/{name}")
 }
 
 /// Returns how a message refers to a schedule.
@@ -63,9 +51,9 @@ fn remove(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
     client.call("DELETE", &path(args), Vec::new())?;
     // The permission to remove a schedule does not include listing the others.
     if args.name.is_none()
-        && let Ok(listing) = client.fetch(&path_of_all(&args.bucket))
+        && let Ok(listing) = client.fetch::<BucketSnapshots>(&path_of_all(&args.bucket))
     {
-        for BucketSnapshotSchedule { name, .. } in all_in(listing) {
+        for BucketSnapshotSchedule { name, .. } in listing.schedules {
             console::notice(format_args!(
                 "the schedule {name} continues. Remove it with --name {name} --off"
             ));
@@ -75,7 +63,7 @@ fn remove(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
 }
 
 fn show(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
-    let mut schedules = all_in(client.fetch(&path_of_all(&args.bucket))?);
+    let BucketSnapshots { mut schedules, .. } = client.fetch(&path_of_all(&args.bucket))?;
     schedules.retain(|one| args.name.as_ref().is_none_or(|name| *name == one.name));
     console::report(&json!({ "schedules": schedules }), |_| {
         if schedules.is_empty() {
@@ -149,16 +137,6 @@ mod tests {
     use serde_json::from_value;
 
     use super::*;
-
-    #[test]
-    fn the_responses_of_a_server_without_named_schedules_are_read() {
-        let schedule = json!({ "every_seconds": 60, "keep": 2, "next": "soon", "problem": null });
-        let change: BucketSnapshotScheduleChange = from_value(schedule.clone()).unwrap();
-        assert!(notices(&change).is_empty());
-        let listing = from_value(json!({ "snapshots": [], "schedule": schedule })).unwrap();
-        let names: Vec<_> = all_in(listing).into_iter().map(|one| one.name).collect();
-        assert_eq!(names, [DEFAULT_SCHEDULE]);
-    }
 
     #[test]
     fn a_change_says_what_it_has_replaced_left_and_deleted() {

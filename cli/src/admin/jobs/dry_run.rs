@@ -34,9 +34,7 @@ pub(in crate::admin) fn list_changes(client: &Client, job: NewJob) -> Result<Pla
         after: None,
     };
     loop {
-        let page: DryRunPage = client
-            .submit("POST", "/v1/dry-runs", &asked)
-            .map_err(explain)?;
+        let page: DryRunPage = client.submit("POST", "/v1/dry-runs", &asked)?;
         console::status("");
         super::warn(page.warning.as_deref());
         for change in &page.changes {
@@ -47,17 +45,6 @@ pub(in crate::admin) fn list_changes(client: &Client, job: NewJob) -> Result<Pla
             return Ok(page.totals);
         }
         console::status(summary(page.totals));
-    }
-}
-
-fn explain(error: Fatal) -> Fatal {
-    if error.has_code("NotFound") {
-        Fatal::new(
-            "--dry-run",
-            "the server runs an older release, which has no dry runs of jobs",
-        )
-    } else {
-        error
     }
 }
 

@@ -42,7 +42,6 @@ struct Totals {
     not_selected: u64,
     /// The differences that no repair of the destination removes.
     unreadable: u64,
-    source_damage_unknown: bool,
     destination_damage_unknown: bool,
 }
 
@@ -61,18 +60,15 @@ impl Totals {
             )
         });
         self.unreadable += unreadable.count() as u64;
-        self.source_damage_unknown |= page.destination_damage_unknown.is_none();
-        self.destination_damage_unknown |= page.destination_damage_unknown == Some(true);
+        self.destination_damage_unknown |= page.destination_damage_unknown != Some(false);
     }
 
     /// Says how much the equality proves.
     fn scope(&self, bucket: &str) -> String {
-        let damage = match (self.source_damage_unknown, self.destination_damage_unknown) {
-            (true, _) => "This server runs an older release, which does not check for known damage",
-            (false, true) => {
-                "The destination does not report damage, so its replicas may be unreadable"
-            }
-            (false, false) => "Only damage that either store has already noticed is found",
+        let damage = if self.destination_damage_unknown {
+            "The destination does not report damage, so its replicas may be unreadable"
+        } else {
+            "Only damage that either store has already noticed is found"
         };
         format!(
             "Metadata was compared, and contents were not read. {damage}. `cairn admin job submit verify s3://{bucket} \

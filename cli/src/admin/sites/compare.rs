@@ -83,7 +83,7 @@ pub(super) fn run(
         }
         Finding::EqualMetadata => {
             console::notice(format_args!(
-                "A site has not told whether it can read its data, because it runs an older release or has only just connected. {check}"
+                "A site has not told whether it can read its data, because it has only just connected. {check}"
             ));
             return Ok(());
         }

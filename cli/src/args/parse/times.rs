@@ -20,7 +20,7 @@ pub(crate) fn duration_in(text: &str, unit: u64) -> Result<u64, String> {
     Ok(seconds)
 }
 
-/// Parses a point in time, and returns it in RFC 3339, which servers of all releases read. A duration alone counts back
+/// Parses a point in time, and returns it in RFC 3339. A duration alone counts back
 /// from now.
 pub(crate) fn time(text: &str) -> Result<String, String> {
     read(typed::trim(text), now(), Direction::Past)

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use super::{ObjectUpload, SMALL_LEN_MAX};
 use crate::listing::{IS_DENIED, IS_ENCRYPTED, ObjectPiece};
 use crate::plain::PART_LEN;
-use crate::store::NO_HEADERS;
 use crate::{HeaderList, Result, TransferError};
 
 impl ObjectUpload<'_> {
@@ -35,14 +34,10 @@ impl ObjectUpload<'_> {
         if self.size <= SMALL_LEN_MAX || !is_open {
             return Ok(());
         }
-        let store = self.run.store;
-        let ask =
-            |headers: &HeaderList| store.send("POST", "/cas/missing", headers, br#"{"chunks":[]}"#);
-        let Err(refusal) = ask(&self.chunk_headers(&[]))?.success() else {
-            // An older store ignores the target, so its consent counts only if it depends on the target.
-            if self.chunks.obstacle.is_some() && ask(NO_HEADERS)?.status == 403 {
-                self.chunks.obstacle = None;
-            }
+        let (store, headers) = (self.run.store, self.chunk_headers(&[]));
+        let answer = store.send("POST", "/cas/missing", &headers, br#"{"chunks":[]}"#)?;
+        let Err(refusal) = answer.success() else {
+            self.chunks.obstacle = None;
             return Ok(());
         };
         match refusal.what.as_str() {
@@ -67,7 +62,7 @@ impl ObjectUpload<'_> {
         }
     }
 
-    /// Older stores refuse this, so a refusal does not matter. Only a request without a result is reported.
+    /// Leases also expire, so a refusal does not matter. Only a request without a result is reported.
     pub(super) fn end_leases(&self) {
         if self.has_leases.swap(false, Ordering::Relaxed) {
             let headers = self.chunk_headers(&[]);

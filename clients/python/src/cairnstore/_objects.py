@@ -15,7 +15,7 @@ PART_LENGTH = 8 << 20
 _BLINDLY = "is written without a comparison, and does not keep an old object's KMS key"
 # Asks whether the store knows that the object cannot be read. Other stores ignore it.
 _DATA_CHECK = {"prefer": "cairn-check-data"}
-DENIED = "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks"
+DENIED = "a policy denies chunks, or the bucket belongs to another account"
 
 
 @dataclass(frozen=True)
@@ -176,9 +176,6 @@ class Object:
         while offset is not None:
             query = {"versionId": self.version_id, "offset": str(offset)}
             answer = self.store.send("GET", f"/cas/objects{self.path}", query, self.as_base())
-            if answer.status == 501:
-                # Older stores refuse a base in this request.
-                answer = self.store.send("GET", f"/cas/objects{self.path}", query)
             page = answer.json()
             if answer.status in PASSING:
                 raise answer.refusal()

@@ -27,7 +27,7 @@ def _at_once(source: Object, etag: str, spans: list[tuple[int, int]]) -> dict[tu
     wanted = ",".join(f"{start}-{end - 1}" for start, end in spans)
     headers = {"range": f"bytes={wanted}", "accept": "multipart/byteranges", "if-match": f'"{etag}"'}
     answer = source.read("GET", headers).success()
-    # An older store answers with the whole object.
+    # Other S3 stores answer with the whole object.
     parts = _parts(answer.body) if answer.status == 206 else {span: answer.body[span[0] : span[1]] for span in spans}
     if any(len(parts.get(span, b"")) != span[1] - span[0] for span in spans):
         raise CairnError("InvalidAnswer", "the answer lacks ranges that were asked for")

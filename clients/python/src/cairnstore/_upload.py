@@ -132,7 +132,7 @@ class Upload:
         return None
 
     def _end_leases(self) -> None:
-        # Leases also end with their time, and older stores do not know this request.
+        # Leases also end with their time, so a failure does not matter.
         with suppress(CairnError):
             self._store.send("DELETE", "/cas/leases", None, self._lease, has_alternative=True)
 

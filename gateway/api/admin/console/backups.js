@@ -44,7 +44,7 @@ const COLUMNS = [
   ['State', state],
 ]
 
-// Returns the content of the section. A gateway of 0.2.0 behind the same load balancer reports no backups.
+// Returns the content of the section. `backups` is null if their status cannot be read.
 export const backups = (cluster) => {
   if (!cluster.backups || cluster.backups.unreleased) return undefined
   const { uncopied_key: key } = cluster.backups

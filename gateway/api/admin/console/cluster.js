@@ -15,11 +15,6 @@ const isServer = ({ nodes }) => nodes.every((node) => !node.address)
 // Returns the address of a node, by which people know it.
 const nameOf = (nodes, id) => nodes.find((node) => node.id === id)?.address || id
 
-const space = (disks) => {
-  const sum = (name) => disks.reduce((all, disk) => all + (disk[name] ?? 0), 0)
-  return [sum('free'), sum('total')]
-}
-
 const isDegraded = (survival) => survival && survival.losses_now !== survival.losses
 
 const repair = (cluster, load) => {
@@ -37,17 +32,11 @@ const repair = (cluster, load) => {
 // Returns the shards of the coding: those with data, and those that can be lost.
 const shards = ({ coding }) => (coding ?? '').split('+').map(Number)
 
-const room = (cluster) => {
-  const { capacity } = cluster
-  if (capacity) {
-    const all = `${capacity.estimated ? 'about ' : ''}${bytes(capacity.object_bytes)}`
-    const warning = cluster.tolerance?.uploads === null ? '; uploads may fail now' : ''
-    return tile('Free space for objects', bytes(capacity.free_bytes), `of ${all}; raw capacity ${bytes(capacity.disk_bytes)}${warning}`)
-  }
-  // A gateway of 0.1.0 behind the same load balancer reports only the disks.
-  const [free, total] = space(cluster.disks)
-  const [data, parity] = shards(cluster)
-  return tile('Free space for objects', bytes(data ? (free * data) / (data + parity) : free), `${bytes(free)} of ${bytes(total)} free across all disks`)
+const room = ({ capacity, tolerance }) => {
+  if (!capacity) return tile('Free space for objects', '–', 'not known yet')
+  const all = `${capacity.estimated ? 'about ' : ''}${bytes(capacity.object_bytes)}`
+  const warning = tolerance?.uploads === null ? '; uploads may fail now' : ''
+  return tile('Free space for objects', bytes(capacity.free_bytes), `of ${all}; raw capacity ${bytes(capacity.disk_bytes)}${warning}`)
 }
 
 // The last report of such a disk is outdated, because its node has just stopped responding.
@@ -64,7 +53,7 @@ const tiles = (cluster, load) => {
     parity === 0 && !(cluster.repair?.least_spare < 0) ? tile('Redundancy', 'none', 'a failed disk loses data', 'warn') : repair(cluster, load))
 }
 
-// Says what the store tolerates, in the words of `cairn status`. A gateway of 0.4.0 behind the same load balancer does not say it.
+// Says what the store tolerates, in the words of `cairn status`. That is unknown before the store is founded.
 const survival = ({ tolerance, survival: known }) => {
   if (!tolerance) return undefined
   const kind = tolerance.reads === null ? 'bad' : tolerance.reads === 0 || tolerance.degraded ? 'warn' : 'good'
@@ -77,15 +66,8 @@ const survival = ({ tolerance, survival: known }) => {
 const warning = ({ title, text, command: line, severity }) =>
   h('li', { class: severity === 'critical' ? 'note bad' : 'note warn' }, h('p', {}, h('strong', {}, title)), text && h('p', {}, text), line && command(line))
 
-const WITHOUT_VERSION = {
-  unreported: 'not reported: 0.1.0 or older',
-  away: 'unknown: the process is offline',
-  unknown: 'unknown: a metadata node runs 0.1.0 or older',
-}
-
-// A gateway of 0.1.0 behind the same load balancer says nothing about builds.
 const version = ({ build }) => {
-  if (!build?.version) return WITHOUT_VERSION[build?.state] ?? '–'
+  if (!build.version) return build.state === 'away' ? 'unknown: the process is offline' : '–'
   return [build.version, h('div', { class: 'quiet small' }, build.commit ? h('code', {}, build.commit) : 'unknown commit')]
 }
 

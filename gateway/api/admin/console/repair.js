@@ -45,7 +45,7 @@ const settings = ({ settings: { rate, deadline, begin_after_seconds: wait } }) =
   wait === null ? 'Offline disks are never rebuilt automatically.' : `A disk is rebuilt on other disks after it has been offline for ${duration(wait)}.`,
 ].join(' ')
 
-// Describes repair and balancing. A leader of 0.1.0 says nothing about them.
+// Describes repair and balancing.
 export const work = ({ repair }) => repair && section('Repair and rebalancing',
   h('div', { class: 'card padded stack tight' },
     h('p', {}, repair.progress ? sentence(repair.progress) : repair.counting ? 'The chunks have not been counted yet.' : 'Nothing needs to be repaired or moved.'),

@@ -52,9 +52,7 @@ const receiving = ({ waiting_versions: versions, waiting_bytes: length, received
 
 const until = (time) => (time ? exactTime(time) : h('span', { class: 'warn' }, 'unknown'))
 
-// A gateway of 0.2.0 behind the same load balancer does not report what is missing.
 const completeness = ({ missing }) => {
-  if (!missing) return 'unknown'
   const times = [missing.complete_until, ...missing.buckets.map((bucket) => bucket.complete_until)]
   const earliest = times.includes(null) ? null : times.sort()[0]
   return [until(earliest), missing.bytes > 0 && below(`${missing.is_truncated ? 'at least ' : ''}${bytes(missing.bytes)} missing`)]
@@ -96,7 +94,7 @@ const limits = ({ limit, schedule }) => h('dl', { class: 'card padded facts' },
   h('dt', {}, schedule.length ? 'At other times' : 'At all times'), h('dd', {}, !limit || /^\s*(none|off|unlimited)\s*$/i.test(limit) ? 'no limit' : limit))
 
 const incomplete = ({ peers, lost = [] }) => [
-  peers.filter(({ missing }) => missing?.buckets.length > 0).map(({ name, missing }) => part(`Missing changes from ${name}`,
+  peers.filter(({ missing }) => missing.buckets.length > 0).map(({ name, missing }) => part(`Missing changes from ${name}`,
     table(`Missing changes from ${name}`, INCOMPLETE, missing.buckets),
     h('p', { class: 'quiet' }, peers.length > 1 && 'These include changes that it passes on. Later changes may have come through another site. ',
       missing.is_truncated && 'This list is not complete. ', 'All other buckets are complete up to ', until(missing.complete_until), '.'))),

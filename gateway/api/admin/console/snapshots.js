@@ -114,7 +114,7 @@ class SnapshotPage {
   }
 
   schedulePath(name) {
-    return name === DEFAULT_SCHEDULE ? `${this.path}/snapshot-schedule` : `${this.path}/snapshot-schedules/${encodeURIComponent(name)}`
+    return `${this.path}/snapshot-schedules/${encodeURIComponent(name)}`
   }
 
   // Changes a schedule, or adds one.

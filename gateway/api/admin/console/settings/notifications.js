@@ -72,8 +72,7 @@ const base = section({
 export default {
   ...base,
   load: async (bucket, context) => {
-    // Gateways of older versions do not list their targets.
-    const found = context.canWrite && await unless(['AccessDenied', 'NotFound'], json('GET', `/v1/buckets/${bucket}/notification-targets`))
+    const found = context.canWrite && await unless(['AccessDenied'], json('GET', `/v1/buckets/${bucket}/notification-targets`))
     context.targets = found ? found.targets : []
     return base.load(bucket)
   },

@@ -1,6 +1,6 @@
 // The numbers of the replication rules of a bucket, and the versions that could not be copied.
 
-import { json, unless } from '../api.js'
+import { json } from '../api.js'
 import { ask, button, empty, h, refresh, show, sure, table, tell } from '../dom.js'
 import { bytes, duration, moment, number, plural } from '../format.js'
 
@@ -75,8 +75,7 @@ const open = async (place, bucket, { canWrite, may, signal }) => {
   const existing = canWrite && button('Copy existing objects', copy)
   let last
   const draw = async () => {
-    // Gateways of older versions do not have this route.
-    const { rules } = await unless(['NotFound'], json('GET', path, undefined, signal)) ?? { rules: [] }
+    const { rules } = await json('GET', path, undefined, signal)
     const now = JSON.stringify(rules)
     if (now === last) return
     last = now

@@ -123,8 +123,8 @@ export const conflicts = {
   open,
 }
 
-// Returns whether the cluster is a site, as far as the user may know it. Gateways of older versions do not have the routes.
+// Returns whether the cluster is a site, as far as the user may know it.
 export const isSite = async (bucket, may) => {
   const route = may.has(siteOptions.read) ? 'site-options' : may.has(conflicts.read) && 'conflicts'
-  return Boolean(route && await unless(['InvalidSiteState', 'NotFound', 'AccessDenied'], json('GET', path(bucket, route))))
+  return Boolean(route && await unless(['InvalidSiteState', 'AccessDenied'], json('GET', path(bucket, route))))
 }
