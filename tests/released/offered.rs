@@ -1,6 +1,7 @@
-//! Checks that all commands, options, variables, routes and metrics of every release still exist. New ones are allowed.
+//! Checks that the commands, options, variables, routes and metrics of the last release still exist. New ones are allowed,
+//! and one may be missing if the changelog gives its upgrade step, see [`removals`].
 //!
-//! The folder of a release has four lists:
+//! The folder of the last release has its [`description`] of the JSON API, and four lists:
 //!
 //! | list | a line is |
 //! |---|---|
@@ -13,8 +14,10 @@
 //! offers. `CONTRIBUTING.md` has the steps.
 
 mod command_line;
+mod description;
 mod lists;
 mod metrics;
+mod removals;
 mod routes;
 mod variables;
 
@@ -26,19 +29,17 @@ use cairn_tests::skip;
 use cairn_tests::tools::Tool;
 
 use self::lists::ReleaseList;
+use self::removals::Removals;
 use self::routes::Ports;
 
 #[test]
-fn every_release_has_all_lists_and_stored_data() {
-    let releases = lists::releases();
-    assert!(!releases.is_empty(), "releases.tsv names no release");
-    for release in releases {
-        let commit = &release.commit;
-        assert!(release.has_stored_data(), "{commit} has no stored data");
-        for list in ReleaseList::ALL {
-            let lines = list.of_release(commit);
-            assert!(lines.len() > 20, "{commit} lacks the list {list:?}");
-        }
+fn every_release_has_stored_data_and_the_last_has_all_lists() {
+    for release in lists::releases() {
+        let version = &release.version;
+        assert!(release.has_stored_data(), "{version} has no stored data");
+    }
+    for list in ReleaseList::ALL {
+        assert!(list.of_last_release().len() > 20, "{list:?} is too short");
     }
 }
 
@@ -52,7 +53,7 @@ fn every_command_option_and_variable() {
 #[test]
 fn every_variable_also_without_a_help_text() {
     ReleaseList::Variables.record(variables::all);
-    let mut asked = ReleaseList::Variables.of_all_releases();
+    let mut asked = ReleaseList::Variables.of_last_release();
     asked.push("CAIRN_INVENTED".to_owned());
     let known = variables::known_among(&asked);
     assert!(!known.contains("CAIRN_INVENTED"));
@@ -101,17 +102,21 @@ fn every_route() {
         assert!(!ports.offers(invented), "{invented} counts as offered");
     }
     ReleaseList::Routes.record(|| {
-        // The program describes only its JSON API. The other routes are taken over from the earlier lists.
-        let earlier = ReleaseList::Routes.of_all_releases().into_iter();
-        let earlier = earlier.filter(|line| !routes::has_status(line));
+        // The program describes only its JSON API. The other routes are taken over from the last list.
+        let earlier = ReleaseList::Routes.of_last_release().into_iter();
+        let earlier = earlier.filter(|line| ports.offers(line));
         earlier.chain(ports.described()).collect()
     });
+    let shortened = || description::shortened(ports.description());
+    lists::record_file("openapi.json", shortened);
     ReleaseList::Routes.must_be_offered(|line| ports.offers(line));
 }
 
 #[test]
 fn every_metric() {
-    let listed: BTreeSet<String> = ReleaseList::Metrics.of_all_releases().into_iter().collect();
+    let mut listed = BTreeSet::from_iter(ReleaseList::Metrics.of_last_release());
+    let removals = Removals::since_last_release();
+    listed.retain(|line| !removals.names(ReleaseList::Metrics, line));
     // Without a list to wait for, it is not known when the last metric has appeared.
     let awaited = (!lists::is_recording()).then_some(&listed);
     let mut offered = metrics::exported(awaited);

@@ -1,7 +1,9 @@
-//! Reads and writes the lists in the folders of the releases.
+//! Reads and writes the lists in the folder of a release.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+
+use super::removals::Removals;
 
 /// Names the commit of a release whose lists are to be written.
 const RECORD: &str = "CAIRN_RECORD_RELEASE";
@@ -19,61 +21,51 @@ impl ReleaseList {
     pub(super) const ALL: [Self; 4] =
         [Self::Commands, Self::Variables, Self::Routes, Self::Metrics];
 
-    fn file(self, commit: &str) -> PathBuf {
-        let name = match self {
+    fn file_name(self) -> &'static str {
+        match self {
             Self::Commands => "commands.txt",
             Self::Variables => "variables.txt",
             Self::Routes => "routes.txt",
             Self::Metrics => "metrics.txt",
-        };
-        root().join(commit).join(name)
-    }
-
-    /// The lines of one folder, or none if it has no such list.
-    pub(super) fn of_release(self, commit: &str) -> Vec<String> {
-        let file = self.file(commit);
-        if !file.exists() {
-            return Vec::new();
         }
-        let text = std::fs::read_to_string(file).expect("the list is readable");
-        text.lines().map(str::to_owned).collect()
     }
 
-    /// The lines of all folders, each list in its order.
-    pub(super) fn of_all_releases(self) -> Vec<String> {
-        let folders = folders().into_iter();
-        folders
-            .flat_map(|commit| self.of_release(&commit))
-            .collect()
+    pub(super) fn of_last_release(self) -> Vec<String> {
+        let file = root().join(last_release().commit).join(self.file_name());
+        let text = std::fs::read_to_string(file).expect("the last release has the list");
+        text.lines().map(str::to_owned).collect()
     }
 
     /// Writes the list of a new release, if that is asked for.
     pub(super) fn record(self, offered: impl FnOnce() -> BTreeSet<String>) {
-        let Ok(commit) = std::env::var(RECORD) else {
-            return;
-        };
-        let is_commit = commit.len() >= 7 && commit.bytes().all(|digit| digit.is_ascii_hexdigit());
-        assert!(is_commit, "{RECORD} must be the hash of a commit");
-        let text: String = offered().into_iter().map(|line| line + "\n").collect();
-        std::fs::create_dir_all(root().join(&commit)).expect("the folder is created");
-        std::fs::write(self.file(&commit), text).expect("the list is writable");
+        let text = || offered().into_iter().map(|line| line + "\n").collect();
+        record_file(self.file_name(), text);
     }
 
-    /// Fails with the lines that are not offered any more, and with the releases that had them.
-    pub(super) fn must_be_offered(self, mut is_offered: impl FnMut(&str) -> bool) {
-        let mut missing = Vec::new();
-        for commit in folders() {
-            // The order is kept, because some requests need the results of earlier ones.
-            let lines = self.of_release(&commit).into_iter();
-            let gone = lines.filter(|line| !is_offered(line));
-            missing.extend(gone.map(|line| format!("{commit}: {line}")));
-        }
+    /// Fails with the lines of the last release that are not offered any more, unless the changelog removes them.
+    pub(super) fn must_be_offered(self, is_offered: impl Fn(&str) -> bool) {
+        let listed = self.of_last_release();
+        let lines = listed.iter().map(String::as_str);
+        let missing: Vec<&str> = lines.filter(|line| !is_offered(line)).collect();
+        let unexplained = Removals::since_last_release().unexplained(self, &missing);
         assert!(
-            missing.is_empty(),
-            "these existed in a release and are missing:\n{}",
-            missing.join("\n")
+            unexplained.is_empty(),
+            "the last release has these, and the changelog does not remove them as CONTRIBUTING.md describes:\n{}",
+            unexplained.join("\n")
         );
     }
+}
+
+/// Writes a file into the folder of a new release, if that is asked for.
+pub(super) fn record_file(name: &str, text: impl FnOnce() -> String) {
+    let Ok(commit) = std::env::var(RECORD) else {
+        return;
+    };
+    let is_commit = commit.len() >= 7 && commit.bytes().all(|digit| digit.is_ascii_hexdigit());
+    assert!(is_commit, "{RECORD} must be the hash of a commit");
+    let folder = root().join(commit);
+    std::fs::create_dir_all(&folder).expect("the folder is created");
+    std::fs::write(folder.join(name), text()).expect("the file is writable");
 }
 
 /// Whether the lists of a new release are written.
@@ -83,13 +75,15 @@ pub(super) fn is_recording() -> bool {
 
 /// A row of `releases.tsv`.
 pub(super) struct Release {
+    pub(super) version: String,
     pub(super) commit: String,
     pub(super) feature_level: u32,
 }
 
 impl Release {
     pub(super) fn has_stored_data(&self) -> bool {
-        folders().contains(&format!("level-{}", self.feature_level))
+        let folder = format!("level-{}", self.feature_level);
+        root().join(folder).is_dir()
     }
 }
 
@@ -98,9 +92,10 @@ pub(super) fn releases() -> Vec<Release> {
     let table = table.expect("the table of releases is readable");
     let rows = table.lines().filter(|line| !line.starts_with('#'));
     let release = |row: &str| {
-        let mut columns = row.split('\t').skip(1);
+        let mut columns = row.split('\t');
         let mut column = || columns.next().expect("a row has three columns");
         Release {
+            version: column().to_owned(),
             commit: column().to_owned(),
             feature_level: column().parse().expect("a level is a number"),
         }
@@ -108,15 +103,10 @@ pub(super) fn releases() -> Vec<Release> {
     rows.map(release).collect()
 }
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
+pub(super) fn last_release() -> Release {
+    releases().pop().expect("releases.tsv names a release")
 }
 
-/// The names of all folders. Those that belong to no release have no lists.
-fn folders() -> BTreeSet<String> {
-    let entries = std::fs::read_dir(root()).expect("the folder is readable");
-    let entries = entries.map(|entry| entry.expect("the folder is readable"));
-    let folders = entries.filter(|entry| entry.path().is_dir());
-    let names = folders.map(|folder| folder.file_name().to_string_lossy().into_owned());
-    names.collect()
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
 }

@@ -6,7 +6,6 @@
 //! | `POST console:/session` | the port of the console knows it |
 //! | `POST witness:/add-checkpoint` | the port of `cairn witness` knows it |
 //! | `GRPC /cairn.v1.Jobs/GetJob` | the method is implemented |
-//! | `PUT /bucket 200 BODY` | the port of S3 answers the request with this status |
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -71,10 +70,15 @@ impl<'s> Ports<'s> {
         }
     }
 
-    /// The routes that the server describes in its OpenAPI document.
-    pub(super) fn described(&self) -> Vec<String> {
+    /// The OpenAPI document of the server.
+    pub(super) fn description(&self) -> Value {
         let document = send(&self.server.client, &Call::new("GET", "v1/openapi.json"));
-        let document: Value = serde_json::from_slice(&document.body).expect("JSON");
+        serde_json::from_slice(&document.body).expect("JSON")
+    }
+
+    /// The routes in that document.
+    pub(super) fn described(&self) -> Vec<String> {
+        let document = self.description();
         let paths = document.get("paths").and_then(Value::as_object);
         let mut routes = Vec::new();
         for (path, methods) in paths.expect("the document has paths") {
@@ -86,13 +90,8 @@ impl<'s> Ports<'s> {
 
     /// Whether a line of `routes.txt` is offered.
     pub(super) fn offers(&self, line: &str) -> bool {
-        let mut words = line.splitn(4, ' ');
-        let method = words.next().unwrap_or_default();
-        let path = with_examples(words.next().unwrap_or_default());
-        if let Some(status) = words.next() {
-            let call = request(method, &path).body(words.next().unwrap_or_default());
-            return send(&self.server.client, &call).status.to_string() == status;
-        }
+        let (method, path) = line.split_once(' ').expect("a route has two words");
+        let path = with_examples(path);
         if method == "GRPC" {
             return self.implements(&path);
         }
@@ -150,11 +149,6 @@ impl<'s> Ports<'s> {
         let answer = must_run(curl.arg(format!("{}{path}", self.server.endpoint)));
         answer.contains("content-type: application/grpc") && !answer.contains(UNIMPLEMENTED)
     }
-}
-
-/// Whether a line is a whole request with the status of its answer.
-pub(super) fn has_status(line: &str) -> bool {
-    line.split(' ').count() > 2
 }
 
 /// Whether a response comes from the handler of a route.

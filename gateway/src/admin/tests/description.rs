@@ -1,6 +1,7 @@
 //! Compares the description with the routes, and calls each route as the description says.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,9 +20,13 @@ fn document() -> Value {
     serde_json::from_str(openapi()).unwrap()
 }
 
-/// The requests and responses on which existing programs rely. Responses may gain fields, but may not lose or change any.
+/// The requests and responses of the last release. Responses may gain fields, but may not lose or change any.
 fn promised() -> Value {
-    serde_json::from_str(include_str!("promised_api.json")).unwrap()
+    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released");
+    let table = std::fs::read_to_string(releases.join("releases.tsv")).unwrap();
+    let commit = table.lines().last().unwrap().split('\t').nth(1).unwrap();
+    let text = std::fs::read_to_string(releases.join(commit).join("openapi.json"));
+    serde_json::from_str(&text.unwrap()).unwrap()
 }
 
 /// The path of a route as the description writes it.
@@ -222,6 +227,10 @@ fn every_promised_operation_keeps_its_id_and_parameters() {
     for (path, methods) in promised["paths"].as_object().unwrap() {
         for (method, before) in methods.as_object().unwrap() {
             let operation = &now["paths"][path][method];
+            // `tests/released/offered.rs` decides whether a whole route may be missing.
+            if operation.is_null() {
+                continue;
+            }
             assert_eq!(
                 operation["operationId"], before["operationId"],
                 "{method} {path}"
