@@ -43,15 +43,19 @@ class Program:
         """Runs the program. Returns its exit code, standard output and standard error."""
         deadline = time.monotonic() + HANG_LIMIT
         while True:
-            done = subprocess.run(
-                [*self.line, *map(str, arguments)], cwd=self.home, env=self.environment,
-                input=body, stdin=None if body is not None else subprocess.DEVNULL,
-                capture_output=True, timeout=HANG_LIMIT, check=False,
-            )
+            done = self.attempt([*self.line, *map(str, arguments)], body)
             if not self.was_slowed(done) or time.monotonic() > deadline:
                 break
             time.sleep(1)
         return done.returncode, done.stdout, done.stderr.decode(errors="replace")
+
+    def attempt(self, line: list[str], body: bytes | None) -> subprocess.CompletedProcess[bytes]:
+        """Runs the command line once."""
+        return subprocess.run(
+            line, cwd=self.home, env=self.environment,
+            input=body, stdin=None if body is not None else subprocess.DEVNULL,
+            capture_output=True, timeout=HANG_LIMIT, check=False,
+        )
 
     def was_slowed(self, done: subprocess.CompletedProcess[bytes]) -> bool:
         """Whether the program has failed because the server was busy."""

@@ -1,10 +1,18 @@
 """Cases for aws-cli: version 1 from PyPI, or version 2 from Debian. The arguments are NAME PROGRAM."""
 
+import gc
+import importlib
 import json
+import os
+import pathlib
+import signal
+import subprocess
 import sys
+import tempfile
+import traceback
 import urllib.request
 from collections.abc import Mapping
-from typing import Any
+from typing import IO, Any, NoReturn
 
 from material import ENDPOINT, HANG_LIMIT, KEYS, MIB, RANGES, SIZES, TREE, md5, pattern
 from outcomes import Skip, case, cases_of, expect, holds, run
@@ -53,6 +61,50 @@ class Subject(S3Program):
     def is_path(key: str) -> bool:
         """Whether a file can have this name."""
         return not key.endswith("/") and all(len(part.encode()) < 256 for part in key.split("/"))
+
+
+class ForkedSubject(Subject):
+    """`aws` of this Python environment. Importing it takes most of a call, so each call is a fork after one import."""
+
+    def __init__(self, name: str, program: str) -> None:
+        super().__init__(name, program)
+        self.main = importlib.import_module("awscli.clidriver").main
+        # The import has set this variable.
+        self.environment["AWS_DATA_PATH"] = os.environ["AWS_DATA_PATH"]
+        gc.freeze()
+
+    def attempt(self, line: list[str], body: bytes | None) -> subprocess.CompletedProcess[bytes]:
+        # Streams need real pipes.
+        if "-" in line:
+            return super().attempt(line, body)
+        with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
+            if (child := os.fork()) == 0:
+                self.become(line, out, err)
+            code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+            out.seek(0)
+            err.seek(0)
+            return subprocess.CompletedProcess(line, code, out.read(), err.read())
+
+    def become(self, line: list[str], out: IO[bytes], err: IO[bytes]) -> NoReturn:
+        """Does what the script `aws` does, and ends the process."""
+        code = 255
+        try:
+            signal.alarm(int(HANG_LIMIT))
+            os.dup2(out.fileno(), sys.stdout.fileno())
+            os.dup2(err.fileno(), sys.stderr.fileno())
+            os.chdir(self.home)
+            os.environ.clear()
+            os.environ.update(self.environment)
+            sys.argv = line
+            code = self.main() or 0
+        except SystemExit as end:
+            code = end.code or 0
+        except Exception:  # noqa: BLE001  the interpreter would print every exception
+            traceback.print_exc()
+        finally:
+            sys.stdout.flush()
+            sys.stderr.flush()
+            os._exit(code)
 
 
 @case("CreateBucket")
@@ -384,5 +436,6 @@ def rb_with_force_empties_it_first(t: Subject) -> None:
 
 
 if __name__ == "__main__":
-    subject = Subject(*sys.argv[1:3])
+    is_importable = pathlib.Path(sys.argv[2]).parent == pathlib.Path(sys.executable).parent
+    subject = (ForkedSubject if is_importable else Subject)(*sys.argv[1:3])
     run(sys.argv[1], subject.version(), subject)
