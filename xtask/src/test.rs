@@ -64,6 +64,10 @@ use times::Times;
 pub(crate) const WORKSPACE: [&str; 4] = ["--locked", "--workspace", "--profile", PROFILE];
 /// The profile of the tests, and its folder in `target`.
 const PROFILE: &str = "full-check";
+/// Makes glibc keep freed memory. Otherwise a test that often allocates large buffers spends most of its time in page faults.
+/// `cairn` has another allocator.
+const KEEP_FREED_MEMORY: &str = "glibc.malloc.mmap_threshold=33554432:\
+    glibc.malloc.trim_threshold=268435456:glibc.malloc.top_pad=16777216";
 
 /// The kinds of runs and of tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,6 +176,7 @@ impl<'r> Bench<'r> {
             }
             command.env("CAIRN_BIN", self.cairn());
             command.env("CAIRN_CLIENTS", self.clients());
+            command.env("GLIBC_TUNABLES", KEEP_FREED_MEMORY);
             match self.released.get() {
                 Some(released) => command.env("CAIRN_RELEASED", released),
                 None => command.env_remove("CAIRN_RELEASED"),

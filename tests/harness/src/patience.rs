@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 /// The time limit of a wait. It only catches hangs, so it is far longer than a busy machine needs, also for a wait that
 /// includes the end of a session. Promises about durations are tested in simulated time.
 pub const HANG_LIMIT: Duration = Duration::from_mins(5);
-/// The pause between two attempts is a tenth of the time since the first, within these bounds. An attempt often starts a
+/// The pause between two attempts is a fifth of the time since the first, within these bounds. An attempt often starts a
 /// process, and that CPU time is missing in the other tests.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_millis(300);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Measures a duration.
 #[derive(Debug, Clone, Copy)]
@@ -82,7 +82,7 @@ pub(crate) fn retry<T>(
         match attempt() {
             Ok(done) => return Ok(done),
             Err(why) if watch.elapsed() > patience => return Err(why),
-            Err(_) => std::thread::sleep((watch.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)),
+            Err(_) => std::thread::sleep((watch.elapsed() / 5).clamp(PAUSE_MIN, PAUSE_MAX)),
         }
     }
 }
