@@ -2,12 +2,9 @@
 
 use std::net::SocketAddr;
 
-use cairn_model::format_version::LEVEL_OF_SITE_ROUTES;
 use cairn_model::{limits, typed};
-use cairn_rpc::sites::is_url;
 
-use crate::line::LineState;
-use crate::{Exchange, SiteError, documents};
+use crate::SiteError;
 
 fn is_host_and_port(address: &str) -> bool {
     if let Ok(address) = address.parse::<SocketAddr>() {
@@ -59,38 +56,4 @@ pub(crate) fn checked_addresses(addresses: &[String]) -> Result<Vec<String>, Sit
         )));
     }
     Ok(all)
-}
-
-/// Returns whether a site with these addresses cannot be reached by one below [`LEVEL_OF_SITE_ROUTES`].
-pub(crate) fn need_routes(addresses: &[String]) -> bool {
-    addresses.iter().all(|address| is_url(address))
-}
-
-impl Exchange {
-    /// Refuses addresses at which this cluster or one of its peers could not reach a site.
-    pub(crate) async fn require_routes(&self, addresses: &[String]) -> Result<(), SiteError> {
-        if !need_routes(addresses) {
-            return Ok(());
-        }
-        let what = "Sites without a UDP port";
-        let views = &self.service.path.views;
-        views
-            .require_level(LEVEL_OF_SITE_ROUTES, what, "such a site")
-            .await?;
-        let Some(members) = self.read_members().await? else {
-            return Ok(());
-        };
-        for peer in members.peers() {
-            let line: LineState =
-                documents::read(&self.service, &documents::of_line(peer.member)).await?;
-            // A peer that was never heard may be waiting for just this address.
-            if line.contact_ms != 0 && line.level < LEVEL_OF_SITE_ROUTES {
-                return Err(SiteError::Conflict(format!(
-                    "sites without a UDP port need feature level {LEVEL_OF_SITE_ROUTES} at all sites; upgrade the site {}",
-                    peer.name
-                )));
-            }
-        }
-        Ok(())
-    }
 }

@@ -1,9 +1,7 @@
 //! Decides at a sponsor whether a cluster may [join](crate::joining), and adds it.
 
 use bytes::Bytes;
-use cairn_model::format_version::{
-    LEVEL_OF_ORGANISATIONS, LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES,
-};
+use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_rpc::quic::PublicKey;
 use cairn_sites::Vector;
 use cairn_wire::metadata::change_sites::Change;
@@ -13,11 +11,12 @@ use cairn_wire::metadata::{
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::{Inspect, Inspected, Join, MappedProvider, Probe, Welcome};
 
-use crate::addresses::need_routes;
 use crate::members::{self, SiteMembers};
 use crate::position::vector;
 use crate::secrets::SiteKeys;
-use crate::{Exchange, SiteError, documents, join_check, local_options, membership, token, tuning};
+use crate::{
+    Exchange, SiteError, documents, floor, join_check, local_options, membership, token, tuning,
+};
 
 const NOT_REMOVED: &str = "the joining cluster is a site already, or its directory is the copy of one; a site can return only after `cairn site remove`";
 
@@ -44,7 +43,7 @@ impl SiteMembers {
                 return Ok(known.member);
             }
             if join.returning.is_none() {
-                self.check_former_member(row, known, join)?;
+                self.check_former_member(row, known)?;
             } else if !known.removed {
                 return refuse(NOT_REMOVED);
             }
@@ -76,13 +75,7 @@ impl SiteMembers {
         &self,
         row: &SharedMember,
         known: &SharedMember,
-        join: &Join,
     ) -> Result<(), SiteError> {
-        if !join.may_join_again {
-            return refuse(
-                "the joining store was one of these sites, and must be upgraded before it can join again",
-            );
-        }
         if !known.removed {
             return refuse(format!(
                 "the joining store is still listed as the site {0}. Run `cairn site remove {0}` at {1}, and join again",
@@ -177,16 +170,6 @@ impl SiteMembers {
         }
         Ok(())
     }
-
-    fn require_upgraded_peers(&self) -> Result<(), SiteError> {
-        let mut peers = self.progress.peers.iter();
-        let older =
-            peers.find(|peer| !peer.heard.is_empty() && peer.level < LEVEL_OF_UNITED_STORES);
-        match older.and_then(|peer| self.numbered(peer.member)) {
-            Some(site) => refuse(format!("the site {} must be upgraded first", site.name)),
-            None => Ok(()),
-        }
-    }
 }
 
 impl Exchange {
@@ -213,28 +196,15 @@ impl Exchange {
             was_empty: !join.has_data && join.returning.is_none(),
             ..membership::member(caller, &asked.name, &asked.addresses)?
         };
-        let mut all = members.answer.members.iter();
-        if !join.knows_routes && all.any(|one| need_routes(&one.addresses)) {
-            return refuse(format!(
-                "a site has no address, or a URL as its address, so the joining cluster needs feature level {LEVEL_OF_SITE_ROUTES}"
-            ));
+        // The request of a store from level 23 on is like that of 0.5.0. Such a store merges no delta until it is upgraded.
+        if !join.guards_administrators {
+            return Err(floor::of_join(&row.name));
         }
-        if !join.guards_administrators && self.service.identities.has_administrators().await? {
-            return refuse(format!(
-                "these sites have named administrators, so the joining cluster needs feature level {LEVEL_OF_ORGANISATIONS}"
-            ));
-        }
-        self.require_routes(&row.addresses).await?;
         row.member = members.number_for(&row, join)?;
-        if join.has_data || join.returning.is_some() {
-            let views = &self.service.path.views;
-            views
-                .require_level(LEVEL_OF_UNITED_STORES, "Joins with data", "this request")
-                .await?;
-            members.require_upgraded_peers()?;
-            if self.state().await?.refusal().is_some() || members.progress.is_joining {
-                return refuse("the site that has made the token is not ready");
-            }
+        if (join.has_data || join.returning.is_some())
+            && (self.state().await?.refusal().is_some() || members.progress.is_joining)
+        {
+            return refuse("the site that has made the token is not ready");
         }
         Ok(row)
     }
@@ -270,9 +240,9 @@ impl Exchange {
         let view = path.views.get().await?;
         let foreign = members.numbers_apart_from(&caller.0);
         let was_member = foreign.is_some() && join.returning.is_none();
-        let older = self.service.identities.site_without_guard().await?;
+        let mut peers = members.progress.peers.iter();
         let mut inspected = Inspected {
-            guards_administrators: view.feature_level >= LEVEL_OF_ORGANISATIONS && older.is_none(),
+            guards_administrators: peers.all(|peer| peer.level >= LEVEL_FLOOR),
             was_member,
             foreign_numbers: foreign.unwrap_or_default().to_bytes().into(),
             head: Some(Box::new(members.head())),
@@ -349,6 +319,7 @@ impl Exchange {
             key: Bytes::copy_from_slice(keys.shared.as_bytes()),
             returned: returned.map(Box::new),
             options: self.compared_options().await,
+            least_level: LEVEL_FLOOR,
         })
     }
 }

@@ -175,7 +175,7 @@ impl Auditor {
                 break;
             }
         }
-        // Older releases, and sites with very many users, have no such sum.
+        // Sites with very many users have no such sum.
         let digests = line.digests(&ACCOUNTS).await?;
         if digests.here.exists
             && digests.there.exists

@@ -134,6 +134,7 @@ impl Exchange {
             });
         }
         self.require_network()?;
+        self.require_floor(peer).await?;
         let to = members::address_of(&peer.public_key, &peer.addresses);
         let clock = &self.service.clock;
         let (here, there) = tokio::join!(

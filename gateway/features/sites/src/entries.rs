@@ -17,14 +17,13 @@ use prost::Message as _;
 use crate::error::ExchangeFault;
 use crate::tuning;
 
-/// Merges rows. The last entry also stores the position, if there is one.
+/// Merges rows without storing a position.
 pub(crate) async fn merge(
     session: &Entered,
     head: &SiteHead,
     rows: Vec<Row>,
-    extent: Option<Extent>,
 ) -> Result<(), ExchangeFault> {
-    for delta in split(head, rows, extent) {
+    for delta in split(head, rows, None) {
         let command = Command::MergeDelta(MergeDelta { delta: Some(delta) });
         while session.persist(command.clone()).await?.number != 0 {}
     }

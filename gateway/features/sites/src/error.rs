@@ -2,6 +2,7 @@
 
 use cairn_data::error;
 use cairn_data::metadata::{CommitError, QueryError};
+use cairn_model::format_version::{FLOOR_RELEASE, LEVEL_FLOOR};
 use cairn_objects::S3Error;
 use cairn_rpc::sites::Unreachable;
 use cairn_wire::metadata::Refusal;
@@ -18,6 +19,11 @@ pub(crate) enum ExchangeFault {
     /// What was received can never be merged, so the receiver begins again at its vector.
     #[error("{0}")]
     Outdated(String),
+    /// The store of the site with this name is too old. Both sites show the text.
+    #[error(
+        "the site {0} is below feature level {LEVEL_FLOOR} (release {FLOOR_RELEASE}), so it receives nothing, not even revocations, and its own changes wait there. Stop all its processes and upgrade it. Until then, revoke access at both sites"
+    )]
+    BelowFloor(String),
     #[error("this site has no free space for more metadata")]
     Full,
     /// This site has failed.
@@ -101,6 +107,7 @@ impl From<ExchangeFault> for SiteError {
                 cairn_objects::Code::ServiceUnavailable,
                 why,
             )),
+            ExchangeFault::BelowFloor(_) => Self::Conflict(fault.to_string()),
             other => Self::OtherSite(format!(
                 "the call to the other site has failed, because {other}"
             )),

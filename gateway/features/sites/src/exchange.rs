@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_SITES;
+use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_objects::{Code, S3Error};
 use cairn_rpc::quic::{self, NodeKey, PublicKey};
 use cairn_rpc::sites::{SiteConnection, SiteNetwork, SiteTunnel, Unreachable};
@@ -188,11 +188,8 @@ impl Exchange {
     /// Reads the members. Returns `None` if the cluster is no site.
     pub(crate) async fn read_members(&self) -> Result<Option<Arc<SiteMembers>>, S3Error> {
         let begun = self.service.clock.monotonic();
-        let mut members = None;
-        if self.service.path.views.has_level(LEVEL_OF_SITES).await? {
-            let answer = self.service.path.metadata.sites(wire::GetSites {}).await;
-            members = SiteMembers::of(answer.map_err(error::of_query)?).map(Arc::new);
-        }
+        let answer = self.service.path.metadata.sites(wire::GetSites {}).await;
+        let members = SiteMembers::of(answer.map_err(error::of_query)?).map(Arc::new);
         *lock(&self.members) = Some(CachedMembers {
             read_at: begun,
             members: members.clone(),
@@ -266,7 +263,11 @@ impl Exchange {
 
 /// Returns the request for a call.
 pub(crate) fn encoded(call: Call) -> Bytes {
-    Request { call: Some(call) }.to_bytes()
+    let request = Request {
+        call: Some(call),
+        least_level: LEVEL_FLOOR,
+    };
+    request.to_bytes()
 }
 
 /// The response of another site.

@@ -4,7 +4,6 @@
 
 use cairn_api::sites::{Comparison, DataFault, Difference};
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::limits;
 use cairn_objects::{S3Error, VersionId};
 use cairn_service::Service;
@@ -15,8 +14,7 @@ use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{FaultPage, FaultyVersion, ListFaults};
 
 use crate::exchange::{PeerAnswer, UNEXPECTED, printable};
-use crate::line::LineState;
-use crate::{Exchange, SiteError, documents, members, tuning};
+use crate::{Exchange, SiteError, members, tuning};
 
 /// Where the comparison of data goes on. The text is the position of that site.
 pub(crate) enum DataPosition {
@@ -58,9 +56,6 @@ async fn first_owed(
     service: &Service,
     request: &ListFaults,
 ) -> Result<Option<FaultyVersion>, S3Error> {
-    if !service.path.views.has_level(LEVEL_OF_ROUNDS).await? {
-        return Ok(None);
-    }
     let mut query = ListOwed {
         limit: limits::LIST_KEYS_MAX,
         one_per_bucket: true,
@@ -174,13 +169,6 @@ impl Exchange {
                 String::new()
             }
         };
-        let line: LineState =
-            documents::read(&self.service, &documents::of_line(peer.member)).await?;
-        // An older peer would close the connection on the request.
-        if line.level < LEVEL_OF_ROUNDS {
-            result.unavailable_there = line.unreadable_there.is_some_and(|all| all > 0);
-            return Ok(());
-        }
         let to = members::address_of(&peer.public_key, &peer.addresses);
         let answer = self.call_patiently(&to, Call::ListFaults(request(after)));
         let PeerAnswer::Other(Outcome::Faults(page)) = answer.await? else {

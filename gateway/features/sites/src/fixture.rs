@@ -1,6 +1,6 @@
 //! Sites over the fakes, for tests with a paused runtime. Time passes only while all tasks wait.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -54,6 +54,8 @@ pub(crate) enum NetworkState {
 pub(crate) struct FakeNetwork {
     servers: Mutex<BTreeMap<[u8; 32], Arc<dyn SiteServer>>>,
     state: Mutex<NetworkState>,
+    /// The sites that state no level in their requests and welcomes, like 0.5.0 and older.
+    pub(crate) released: Mutex<BTreeSet<PublicKey>>,
 }
 
 impl FakeNetwork {
@@ -92,14 +94,23 @@ impl SiteNetwork for FakeNetwork {
         request: Bytes,
     ) -> Result<(FrameType, Bytes), Unreachable> {
         let server = Arc::clone(&lock(&self.servers)[&to.key.0]);
-        let call = cairn_wire::sites::Request::decode(request.clone())
-            .unwrap()
-            .call;
+        let mut request = cairn_wire::sites::Request::decode(request).unwrap();
+        if lock(&self.released).contains(&own.public()) {
+            request.least_level = 0;
+        }
         let caller = SiteCaller {
             key: own.public(),
             connection: Arc::new(OneWay),
         };
-        let response = server.answer(caller, request).await;
+        let mut response = server.answer(caller, request.encode_to_vec().into()).await;
+        let call = request.call;
+        if matches!(call, Some(Call::Join(_))) && lock(&self.released).contains(&to.key) {
+            let mut answer = cairn_wire::sites::Response::decode(response.payload).unwrap();
+            if let Some(Outcome::Welcome(welcome)) = &mut answer.outcome {
+                welcome.least_level = 0;
+            }
+            response.payload = answer.encode_to_vec().into();
+        }
         let state = *lock(&self.state);
         match state {
             NetworkState::Cut => Err(Unreachable("the line is cut".to_owned())),

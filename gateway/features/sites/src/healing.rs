@@ -21,7 +21,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_service::Service;
 use cairn_service::lost_objects::DoubtfulChunks;
@@ -168,8 +167,7 @@ impl Healer {
     /// Heals the next page of the damaged chunks, and returns how many. It moves `after` on also if that fails.
     async fn walk_page(&self, after: &mut Bytes) -> Result<u64, ExchangeFault> {
         let path = &self.service().path;
-        if !path.may_have_unreadable_data().await? || !path.views.has_level(LEVEL_OF_ROUNDS).await?
-        {
+        if !path.may_have_unreadable_data().await? {
             after.clear();
             return Ok(0);
         }

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::limits;
 use cairn_service::Service;
 use cairn_service::cluster::SpaceWatch;
@@ -19,7 +18,6 @@ use cairn_world::lock;
 use crate::error::ExchangeFault;
 use crate::line::PeerLine;
 use crate::position::vector;
-use crate::round_transfer::SenderDuty;
 use crate::{Exchange, entries, tuning};
 
 /// The hold that the peer has for one queue.
@@ -46,15 +44,7 @@ impl RoundHold {
     }
 
     /// Holds the versions of a round for as long as the future is polled. Most rounds end before they need a hold.
-    pub(crate) async fn keep(
-        &self,
-        queue: &BucketQueue,
-        round: &BucketRound,
-        duty: SenderDuty,
-    ) -> Infallible {
-        if duty == SenderDuty::None {
-            return std::future::pending().await;
-        }
+    pub(crate) async fn keep(&self, queue: &BucketQueue, round: &BucketRound) -> Infallible {
         let newest: Vector = vector(&round.vector).newest().into_iter().collect();
         let clock = &self.line.service().clock;
         if !self.is_open.load(Ordering::Relaxed) {
@@ -121,9 +111,6 @@ async fn end_holds_if_short(
     service: &Service,
     space: &mut SpaceWatch,
 ) -> Result<(), ExchangeFault> {
-    if !service.path.views.has_level(LEVEL_OF_ROUNDS).await? {
-        return Ok(());
-    }
     let holds = service.path.metadata.holds(GetHolds {}).await?.holds;
     if holds.is_empty() {
         *space = SpaceWatch::default();

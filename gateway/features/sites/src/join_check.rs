@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cairn_api::sites::{JoinCheck, JoinKind, Joining};
-use cairn_identity::iam::documents::{ProviderDocument, Record};
+use cairn_identity::iam::documents::Record;
 use cairn_identity::users::ROOT;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
@@ -160,17 +160,7 @@ impl StoreContents {
                 _ => {}
             }
         }
-        if !page.next.is_empty() {
-            return Ok(Some(page.next));
-        }
-        // A sponsor of an older release names no mappings, although it can have those of a third site.
-        let stored = self.of_root::<ProviderDocument>();
-        let mapped: Vec<_> = stored.filter(|one| one.maps_claims).collect();
-        for provider in mapped {
-            self.mapped_providers
-                .insert(provider.issuer(), mapped_provider(&provider));
-        }
-        Ok(None)
+        Ok((!page.next.is_empty()).then_some(page.next))
     }
 
     /// Notes the buckets that this store will not share.

@@ -14,9 +14,7 @@ use bytes::Bytes;
 use cairn_api::sites::{JoinCheck, JoinKind, Joining, NewSite, NumberChange};
 use cairn_boxed::boxed;
 use cairn_identity::tuning::CACHED_FOR;
-use cairn_model::format_version::{
-    LEVEL_OF_ORGANISATIONS, LEVEL_OF_ROUNDS, LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES,
-};
+use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_model::limits;
 use cairn_rpc::sites::SiteAddress;
 use cairn_wire::metadata::change_sites::Change;
@@ -26,7 +24,7 @@ use cairn_wire::metadata::{
 };
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
-use cairn_wire::sites::{Inspect, Inspected, Join};
+use cairn_wire::sites::{Inspect, Inspected, Join, Welcome};
 use prost::Message as _;
 
 use crate::error::ExchangeFault;
@@ -34,7 +32,9 @@ use crate::exchange::{PeerAnswer, UNEXPECTED};
 use crate::join_check::{self, StoreContents};
 use crate::members::{self, SiteMembers};
 use crate::position::vector;
-use crate::{Exchange, SiteError, local_options, membership, returning, secrets, token, tuning};
+use crate::{
+    Exchange, SiteError, batch, floor, local_options, membership, returning, secrets, token, tuning,
+};
 
 /// A join before anything is changed.
 struct Candidacy {
@@ -74,11 +74,7 @@ impl Exchange {
         }
         cairn_identity::trail::target("site", &joining.name);
         let mut candidacy = self.candidacy(&joining).await?;
-        // An empty cluster can also join an older release, which answers no questions.
-        let admits_persons = self.service.identities.configured_provider().is_some();
-        if candidacy.check.kind != JoinKind::Empty || admits_persons {
-            self.examine_sponsor(&mut candidacy).await?;
-        }
+        self.examine_sponsor(&mut candidacy).await?;
         if let Some(why) = join_check::judged(candidacy.check.clone(), &joining).refusal {
             return Err(SiteError::Conflict(why));
         }
@@ -86,6 +82,7 @@ impl Exchange {
         let Outcome::Welcome(welcome) = self.ask_sponsor(&candidacy, call).await? else {
             return Err(UNEXPECTED.into());
         };
+        self.check_level_of_sponsor(&candidacy, &welcome).await?;
         let own = self.compared_options().await;
         let warnings = Vec::from_iter(local_options::encryption_warning(&own, &welcome.options));
         if let Some(returned) = welcome.returned {
@@ -95,12 +92,8 @@ impl Exchange {
         self.renumber(&candidacy.check.renumbered).await?;
         let begin = BeginSite {
             member: candidacy.call.member.map(|own| SharedMember {
-                // A former member gets another number. Older releases send none.
-                member: if welcome.member == 0 {
-                    own.member
-                } else {
-                    welcome.member
-                },
+                // A former member gets another number.
+                member: welcome.member,
                 ..own
             }),
             sponsor: Some(welcome.sponsor.ok_or(UNEXPECTED)?),
@@ -112,6 +105,37 @@ impl Exchange {
         };
         self.change_sites(Change::Begin(Box::new(begin))).await?;
         Ok(warnings)
+    }
+
+    /// A sponsor of 0.5.0 or older tells its level only to a member. If it is refused, the join can be repeated as after a
+    /// lost response. If it does not answer, the line refuses it later.
+    async fn check_level_of_sponsor(
+        &self,
+        candidacy: &Candidacy,
+        welcome: &Welcome,
+    ) -> Result<(), SiteError> {
+        if welcome.least_level >= LEVEL_FLOOR {
+            return Ok(());
+        }
+        let sponsor = welcome.sponsor.as_ref().ok_or(UNEXPECTED)?;
+        // Only sponsors below level 22 name no number.
+        if welcome.member == 0 {
+            return Err(floor::of_join(&sponsor.name));
+        }
+        // The gateway that answers may have read the members before the join.
+        self.service.clock.sleep(tuning::MEMBERS_VALID).await;
+        let question = Call::Pull(floor::question(welcome.member));
+        let Ok(PeerAnswer::Batch(sealed)) = self.call(&candidacy.sponsor, question).await else {
+            return Ok(());
+        };
+        let batch = batch::open(
+            sealed,
+            sponsor.member,
+            candidacy.sponsor.key,
+            welcome.member,
+        )?;
+        floor::require(&sponsor.name, floor::level_of(&batch))
+            .map_err(|_| floor::of_join(&sponsor.name))
     }
 
     async fn renumber(&self, changes: &[NumberChange]) -> Result<(), SiteError> {
@@ -135,7 +159,6 @@ impl Exchange {
             let why = "the token is incomplete, or was not printed by `cairn site token`";
             return Err(SiteError::Invalid(why.to_owned()));
         };
-        let views = &self.service.path.views;
         let state = self.service.path.metadata.sites(GetSites {}).await?;
         let key = self.key().await?.public();
         let own = SharedMember {
@@ -153,9 +176,9 @@ impl Exchange {
         let mut call = Join {
             secret: token.secret,
             member: Some(own.clone()),
-            knows_routes: views.has_level(LEVEL_OF_SITE_ROUTES).await?,
-            may_join_again: views.has_level(LEVEL_OF_ROUNDS).await?,
-            guards_administrators: views.has_level(LEVEL_OF_ORGANISATIONS).await?,
+            knows_routes: true,
+            may_join_again: true,
+            guards_administrators: true,
             has_data: !state.content.is_empty(),
             former_numbers: state.former_numbers.clone(),
             ..Join::default()
@@ -168,18 +191,11 @@ impl Exchange {
         } else if call.has_data {
             check.kind = JoinKind::WithData;
         }
-        if check.kind != JoinKind::Empty {
-            views
-                .require_level(LEVEL_OF_UNITED_STORES, "Joins with data", "this request")
-                .await?;
-        }
         let kept = NewSite {
             local: joining.local.clone(),
             ..NewSite::default()
         };
         let local_buckets = self.local_buckets_of(&kept).await?;
-        self.require_routes(&own.addresses).await?;
-        self.require_routes(&sponsor.addresses).await?;
         Ok(Candidacy {
             sponsor,
             call,
@@ -232,9 +248,10 @@ impl Exchange {
         let first = self
             .inspect_sponsor(candidacy, Bytes::new(), Vec::new())
             .await?;
+        // A sponsor of 0.5.0 would pass on the changes of an older site to the records of administrators.
         if !first.guards_administrators && self.service.identities.has_administrators().await? {
             return Err(SiteError::Conflict(format!(
-                "this store has named administrators, so all other sites need feature level {LEVEL_OF_ORGANISATIONS}; upgrade them first"
+                "this store has named administrators, so all other sites need feature level {LEVEL_FLOOR}; upgrade them first"
             )));
         }
         let head = first.head.ok_or(UNEXPECTED)?;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use cairn_api::sites::{IncompleteBucket, MissingChanges, OwedChange, OwedReason};
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::limits;
 use cairn_objects::{Timestamp, VersionId};
 use cairn_service::Service;
@@ -32,9 +31,6 @@ pub(crate) struct OwedList {
 
 impl OwedList {
     pub(crate) async fn read(service: &Service) -> Result<Self, SiteError> {
-        if !service.path.views.has_level(LEVEL_OF_ROUNDS).await? {
-            return Ok(Self::default());
-        }
         let (mut versions, next) = Self::pages(service, wire::ListOwed::default()).await?;
         let (is_truncated, mut lacks_buckets) = (!next.is_empty(), false);
         if is_truncated {
@@ -133,10 +129,6 @@ impl OwedList {
                 ..bucket
             });
         }
-        if inbox.id.is_empty() {
-            // Below the feature level of rounds, only the gateway that pulls knows what is on its way.
-            missing.bytes += line.waiting_bytes;
-        }
         missing
     }
 }
@@ -163,9 +155,6 @@ fn add_owed(bucket: &mut IncompleteBucket, owed: &OwedVersion, version: &wire::S
 
 /// Returns what this site keeps for the rounds of its peers.
 pub(crate) async fn holds(service: &Service) -> Result<Vec<wire::HeldForPeer>, SiteError> {
-    if !service.path.views.has_level(LEVEL_OF_ROUNDS).await? {
-        return Ok(Vec::new());
-    }
     Ok(service.path.metadata.holds(wire::GetHolds {}).await?.holds)
 }
 

@@ -3,7 +3,6 @@
 use cairn_api::sites::{LeaveRequest, SiteDeparture, State};
 use cairn_boxed::boxed;
 use cairn_model::TimedVersion;
-use cairn_model::format_version::LEVEL_OF_UNITED_STORES;
 use cairn_model::planted::{Bug, planted};
 use cairn_sites::Vector;
 use cairn_wire::metadata::change_sites::Change;
@@ -33,10 +32,6 @@ impl Exchange {
     #[boxed]
     pub async fn leave(&self, request: LeaveRequest) -> Result<SiteDeparture, SiteError> {
         let members = self.require_members().await?;
-        let views = &self.service.path.views;
-        views
-            .require_level(LEVEL_OF_UNITED_STORES, "Sites that leave", "this request")
-            .await?;
         let mut needs_removal = false;
         if self.state().await? != State::Removed && members.peers().next().is_some() {
             if !request.force && !planted(Bug::ExchangeLeavesEarly) {
@@ -113,6 +108,7 @@ impl Exchange {
     }
 
     async fn call_peer(&self, peer: &SharedMember, call: Call) -> Result<Outcome, ExchangeFault> {
+        self.require_floor(peer).await?;
         match self
             .call_patiently(&address_of(&peer.public_key, &peer.addresses), call)
             .await?

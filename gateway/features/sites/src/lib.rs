@@ -31,6 +31,7 @@ mod failover;
 mod faults;
 #[cfg(test)]
 mod fixture;
+mod floor;
 mod healing;
 mod holder;
 mod holds;

@@ -26,7 +26,7 @@ use crate::pacer::BandwidthPacer;
 use crate::puller::OwnedBucket;
 use crate::room::RoomGate;
 use crate::secrets::SiteKeys;
-use crate::{Exchange, batch, local_options, members, sender, tuning};
+use crate::{Exchange, batch, floor, local_options, members, sender, tuning};
 
 /// A peer answers every second, and that is stored every five seconds.
 const CONTACT_VALID_MS: u64 = 12_000;
@@ -99,13 +99,13 @@ pub(crate) struct LineState {
     pub(crate) promotions_ms: u64,
     /// Whether the peer was not ready for clients at the last contact.
     pub(crate) is_unready: bool,
-    /// Otherwise, since when it had been ready, by the clock of this site. 0 if its release does not tell that.
+    /// Otherwise, since when it had been ready, by the clock of this site.
     pub(crate) ready_since_ms: u64,
     /// When this was first stored again after the last standstill of this site.
     pub(crate) resumed_ms: u64,
     /// Whether the peer has said that this site was removed.
     pub(crate) is_removed: bool,
-    /// The feature level of the peer in its last batch, or 0 if its release does not tell it.
+    /// The feature level of the peer in its last batch, also if that was refused, or 0.
     pub(crate) level: u32,
     /// Whether nothing arrives, and the peer has offered no connection to the gateway that pulls.
     pub(crate) lacks_connection: bool,
@@ -122,7 +122,7 @@ pub(crate) struct LineState {
     /// The last own order and the last one of the peer that this site has carried out.
     pub(crate) repaired_own: u64,
     pub(crate) repaired_asked: u64,
-    /// The last order of this site that the peer has carried out, unless its release knows no orders.
+    /// The last order of this site that the peer has carried out, once the peer was heard.
     pub(crate) repaired_there: Option<u64>,
 }
 
@@ -138,25 +138,18 @@ impl LineState {
         self.failed_ms > self.contact_ms || now_ms > self.contact_ms + CONTACT_VALID_MS
     }
 
-    /// Notes what a batch tells about its sender. It was asked for at `sent_ms`, and has arrived at `now_ms`.
-    fn note_contact(&mut self, batch: &Batch, sent_ms: u64, now_ms: u64) {
-        let notes = batch.notes.as_ref();
-        let asked_ms = notes.map(|notes| notes.asked_ms).filter(|time| *time != 0);
+    /// Notes what a batch from `time_ms` tells about its sender. It was asked for at `sent_ms`, and has arrived at `now_ms`.
+    fn note_contact(&mut self, notes: &SiteNotes, time_ms: u64, sent_ms: u64, now_ms: u64) {
         // Either direction of the line can be slow, so the offset lies between these. The one nearest to 0 is certain.
-        let least = batch.time_ms.wrapping_sub(now_ms).cast_signed();
-        let most = asked_ms
-            .unwrap_or(batch.time_ms)
-            .wrapping_sub(sent_ms)
-            .cast_signed();
+        let least = time_ms.wrapping_sub(now_ms).cast_signed();
+        let most = notes.asked_ms.wrapping_sub(sent_ms).cast_signed();
         self.clock_offset_ms = least.max(most.min(0));
         self.contact_ms = now_ms;
-        let promotions = notes.map_or(&[][..], |notes| &notes.promotions);
-        if self.promotions != promotions {
-            (self.promotions, self.promotions_ms) = (promotions.to_vec(), now_ms);
+        if self.promotions != notes.promotions {
+            (self.promotions, self.promotions_ms) = (notes.promotions.clone(), now_ms);
         }
-        let ready_for_ms = notes.and_then(|notes| notes.ready_for_ms);
-        self.is_unready = ready_for_ms == Some(0);
-        self.ready_since_ms = ready_for_ms.map_or(0, |span| sent_ms.saturating_sub(span));
+        self.is_unready = notes.ready_for_ms() == 0;
+        self.ready_since_ms = sent_ms.saturating_sub(notes.ready_for_ms());
     }
 
     /// Returns the state without what was heard in an earlier membership, such as a removal.
@@ -251,37 +244,52 @@ impl PeerLine {
         }
     }
 
-    /// Returns the next deltas, with secrets that this site can decrypt.
-    pub(crate) async fn pull(&self, request: GetDelta) -> Result<Vec<SiteDelta>, ExchangeFault> {
-        self.all.pacer.before_batch().await;
+    fn require_floor(&self) -> Result<(), ExchangeFault> {
+        floor::require(&self.peer.name, lock(&self.state).level)
+    }
+
+    /// Calls the peer for anything but a batch.
+    pub(crate) async fn call(&self, call: Call) -> Result<PeerAnswer, ExchangeFault> {
+        self.require_floor()?;
+        self.all.exchange.call(&self.address, call).await
+    }
+
+    /// Returns a batch. One from below the floor only leaves its level.
+    async fn batch(&self, request: GetDelta) -> Result<Batch, ExchangeFault> {
         let receiver = request.member;
-        let sent_ms = self.service().clock.wall();
-        let answer = self
-            .all
-            .exchange
-            .call(&self.address, Call::Pull(request))
-            .await;
-        if answer.is_err() {
-            lock(&self.state).failed_ms = self.service().clock.wall();
-        }
-        let PeerAnswer::Batch(sealed) = answer? else {
+        let answer = self.all.exchange.call(&self.address, Call::Pull(request));
+        let PeerAnswer::Batch(sealed) = answer.await? else {
             return Err(UNEXPECTED);
         };
         let length = sealed.len() as u64;
-        let now_ms = self.service().clock.wall();
         self.all.pacer.after_batch(length);
-        let mut batch = batch::open(sealed, self.peer.member, self.address.key, receiver)?;
-        if let Some(notes) = &batch.notes {
-            self.store_notes(notes).await;
-            self.hear(notes).await;
-        }
+        let batch = batch::open(sealed, self.peer.member, self.address.key, receiver)?;
         let mut state = lock(&self.state);
         state.received_bytes += length;
-        state.note_contact(&batch, sent_ms, now_ms);
-        state.is_removed = false;
-        if let Some(head) = batch.deltas.last().and_then(|delta| delta.head.as_ref()) {
-            state.level = head.sender_level;
+        state.level = floor::level_of(&batch);
+        floor::require(&self.peer.name, state.level)?;
+        Ok(batch)
+    }
+
+    /// Returns the next deltas, with secrets that this site can decrypt.
+    pub(crate) async fn pull(&self, request: GetDelta) -> Result<Vec<SiteDelta>, ExchangeFault> {
+        self.all.pacer.before_batch().await;
+        let clock = &self.service().clock;
+        // A refused batch is no contact, or a site that was down would wait for it and never become ready.
+        let failed = |_: &ExchangeFault| lock(&self.state).failed_ms = clock.wall();
+        if self.require_floor().is_err() {
+            let question = floor::question(request.member);
+            Box::pin(self.batch(question)).await.inspect_err(failed)?;
         }
+        let sent_ms = clock.wall();
+        let mut batch = self.batch(request).await.inspect_err(failed)?;
+        let now_ms = clock.wall();
+        let notes = batch.notes.take().ok_or(UNEXPECTED)?;
+        self.store_notes(&notes).await;
+        self.hear(&notes).await;
+        let mut state = lock(&self.state);
+        state.note_contact(&notes, batch.time_ms, sent_ms, now_ms);
+        state.is_removed = false;
         drop(state);
         let entropy = self.service().entropy.as_ref();
         for delta in &mut batch.deltas {
@@ -325,12 +333,7 @@ impl PeerLine {
             owner: bucket.owner.clone(),
         };
         let here = self.service().path.metadata.digest(query.clone()).await?;
-        match self
-            .all
-            .exchange
-            .call(&self.address, Call::Digest(query))
-            .await?
-        {
+        match self.call(Call::Digest(query)).await? {
             PeerAnswer::Other(Outcome::Digest(there)) => Ok(DigestPair { here, there }),
             _ => Err(UNEXPECTED),
         }
@@ -343,16 +346,15 @@ impl PeerLine {
             from,
             count: 1,
         });
-        match self.all.exchange.call(&self.address, call).await? {
+        match self.call(call).await? {
             PeerAnswer::Other(Outcome::Page(page)) => Ok(page),
             _ => Err(UNEXPECTED),
         }
     }
 
-    /// Begins, renews or ends a hold at a peer that has rounds.
+    /// Begins, renews or ends a hold.
     pub(crate) async fn hold(&self, hold: HoldRound) -> Result<(), ExchangeFault> {
-        let call = self.all.exchange.call(&self.address, Call::Hold(hold));
-        match call.await? {
+        match self.call(Call::Hold(hold)).await? {
             PeerAnswer::Other(Outcome::Held(_)) => Ok(()),
             _ => Err(UNEXPECTED),
         }
@@ -370,12 +372,7 @@ impl PeerLine {
         let clock = &self.service().clock;
         let mut failed = None;
         loop {
-            match self
-                .all
-                .exchange
-                .call(&self.address, Call::Piece(piece.clone()))
-                .await
-            {
+            match self.call(Call::Piece(piece.clone())).await {
                 Ok(PeerAnswer::Other(Outcome::Piece(bytes)))
                     if bytes.len() as u64 == u64::from(piece.length) =>
                 {
@@ -406,16 +403,12 @@ mod tests {
         // The request needs 40 ms, and waits a second for rows.
         let offset = |ahead_ms: i64, delay_ms: u64| {
             let there = |time_ms: u64| time_ms.saturating_add_signed(ahead_ms);
-            let batch = Batch {
-                time_ms: there(101_040),
-                notes: Some(SiteNotes {
-                    asked_ms: there(100_040),
-                    ..SiteNotes::default()
-                }),
-                ..Batch::default()
+            let notes = SiteNotes {
+                asked_ms: there(100_040),
+                ..SiteNotes::default()
             };
             let mut state = LineState::default();
-            state.note_contact(&batch, 100_000, 101_040 + delay_ms);
+            state.note_contact(&notes, there(101_040), 100_000, 101_040 + delay_ms);
             state.clock_offset_ms
         };
         assert_eq!(offset(0, 7_000), 0);

@@ -19,7 +19,7 @@ pub(crate) fn defaults(view: &View) -> Vec<LocalOption> {
     ]
 }
 
-/// Describes the options that differ. One that the other release does not tell is left out.
+/// Describes the options that differ. One that the other site does not tell is left out.
 pub(crate) fn differences(here: &[LocalOption], there: &[LocalOption]) -> Vec<String> {
     let mut found = Vec::new();
     for own in here {

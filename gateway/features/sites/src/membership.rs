@@ -5,7 +5,6 @@ use cairn_api::sites::{Bandwidth, NewSite};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::LEVEL_OF_SITES;
 use cairn_model::{limits, typed};
 use cairn_rpc::quic::PublicKey;
 use cairn_wire::metadata::change_sites::Change;
@@ -57,9 +56,6 @@ fn explained(error: CommitError) -> SiteError {
         return error::of_commit(error).into();
     };
     SiteError::Conflict(match refusal {
-        Refusal::BucketState => format!(
-            "until all nodes are upgraded, all buckets of a site need versioning, and the bucket {detail} does not have it enabled"
-        ),
         Refusal::TooSoon if detail.is_empty() => return error::still_counting().into(),
         Refusal::BucketNotEmpty => {
             format!("this cluster has just got {detail}; repeat the command")
@@ -107,11 +103,6 @@ impl Exchange {
     }
 
     pub(crate) async fn require_support(&self) -> Result<(), SiteError> {
-        self.service
-            .path
-            .views
-            .require_level(LEVEL_OF_SITES, "Sites", "joining")
-            .await?;
         if self
             .service
             .path
@@ -151,7 +142,6 @@ impl Exchange {
             let name = site.name.as_deref().ok_or_else(missing)?;
             let own = member(self.key().await?.public(), name, &site.addresses)?;
             invitation::check(&own.addresses, &call)?;
-            self.require_routes(&own.addresses).await?;
             let begin = BeginSite {
                 member: Some(own),
                 sponsor: None,
@@ -242,7 +232,6 @@ impl Exchange {
             let why = "no other site has an address, so this one must keep one";
             return Err(SiteError::Conflict(why.to_owned()));
         }
-        self.require_routes(&addresses).await?;
         self.change_sites(Change::Relocate(SharedMember {
             member,
             addresses,
@@ -257,11 +246,6 @@ impl Exchange {
     /// See [`SiteError`].
     #[boxed]
     pub async fn limit(&self, bandwidth: &Bandwidth) -> Result<(), SiteError> {
-        self.service
-            .path
-            .views
-            .require_level(LEVEL_OF_SITES, "Sites", "a bandwidth limit")
-            .await?;
         let stored = StoredBandwidth::from(bandwidth.clone());
         stored.check().map_err(SiteError::Invalid)?;
         documents::write(&self.service, documents::BANDWIDTH, &stored).await?;

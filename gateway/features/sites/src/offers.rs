@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_model::format_version::LEVEL_OF_SITE_ROUTES;
 use cairn_model::{RowVersion, limits};
 use cairn_rpc::sites::{SiteAddress, SiteConnection};
 use cairn_wire::metadata::SharedMember;
@@ -36,7 +35,7 @@ fn needs_offers(members: &SiteMembers, row: &SharedMember, now_ms: u64) -> bool 
     // A peer has to pull a new address of this site before it can use it.
     members.progress.peers.iter().any(|peer| {
         peer.member == row.member
-            && peer.level >= LEVEL_OF_SITE_ROUTES
+            && !peer.heard.is_empty()
             && !vector(&peer.heard).covers(stamp_of(&members.own))
     })
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::limits;
 use cairn_wire::metadata::change_rounds::Step;
 use cairn_wire::metadata::{
@@ -45,8 +44,7 @@ pub(crate) async fn run(line: Arc<PeerLine>) {
 /// Visits all owed versions once, and returns whether any was settled. `known` is the number of unreadable ones in the last sweep.
 async fn sweep(line: &PeerLine, known: &mut u64) -> Result<bool, ExchangeFault> {
     let service = line.service();
-    let is_down = lock(&line.state).problem.is_some();
-    if is_down || !service.path.views.has_level(LEVEL_OF_ROUNDS).await? {
+    if lock(&line.state).problem.is_some() {
         return Ok(false);
     }
     let mut query = ListOwed {
@@ -121,24 +119,20 @@ async fn attempt(
     if row.is_settled || row.is_blocked {
         return Ok(row.is_settled);
     }
-    let is_sender = row.member == line.peer.member;
-    let has_rounds = lock(&line.state).level >= LEVEL_OF_ROUNDS;
-    let current = if row.kind() == OwedKind::Deletion || is_sender && !has_rounds {
+    let current = if row.kind() == OwedKind::Deletion {
         CurrentVersion {
             head: head_for_stored_row(line).await?,
             version: version.clone(),
             annotations: Vec::new(),
         }
-    } else if has_rounds {
+    } else {
         match CurrentVersion::ask(line, version).await? {
             Some(current) if current.is(version) => current,
             // The peer is owed the version too, or a round brings its deletion.
             Some(_) => return Ok(false),
             // The sender has gone back to a state without the version.
-            None => return Ok(is_sender),
+            None => return Ok(row.member == line.peer.member),
         }
-    } else {
-        return Ok(false);
     };
     let needs = transfer::examine(line, std::slice::from_ref(&current.version)).await?;
     let need = needs.into_iter().next().ok_or(UNEXPECTED)?;

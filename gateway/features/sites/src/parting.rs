@@ -3,6 +3,7 @@
 use cairn_api::sites::{PeerReport, Report};
 use cairn_boxed::boxed;
 
+use crate::error::ExchangeFault;
 use crate::{Exchange, SiteError};
 
 /// Returns what would be lost if this site stopped exchanging data with `peer`, and how to prevent the loss.
@@ -50,10 +51,22 @@ impl Exchange {
     #[boxed]
     pub async fn check_removal(&self, name: &str) -> Result<(), SiteError> {
         let members = self.require_members().await?;
-        let id = crate::members::id(members.named(name)?.member);
+        let site = members.named(name)?;
+        let id = crate::members::id(site.member);
+        let is_refused = matches!(
+            self.require_floor(site).await,
+            Err(ExchangeFault::BelowFloor(_))
+        );
+        let refusal = is_refused.then(|| {
+            format!(
+                "the changes of {} wait there. Stop all its processes and upgrade it",
+                site.name
+            )
+        });
         let report = self.report().await?;
         let peer = report.peers.iter().find(|peer| peer.site.id == id);
-        match peer.and_then(|peer| loss(&report, peer).or_else(|| unsent_changes(peer))) {
+        let cause = peer.and_then(|peer| loss(&report, peer).or_else(|| unsent_changes(peer)));
+        match refusal.or(cause) {
             Some(cause) => Err(SiteError::Conflict(format!(
                 "{cause}, or accept the loss with `cairn site remove {} --force`",
                 name.trim()

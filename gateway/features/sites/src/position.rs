@@ -18,28 +18,9 @@ pub(crate) struct PullPosition {
     vector: Vector,
     comparison: Comparison<Bytes>,
     is_joining: bool,
-    /// As in [`GetDelta`].
-    in_rounds: bool,
 }
 
 impl PullPosition {
-    /// Returns the position that a site has stored.
-    pub(crate) fn stored(progress: &SiteProgress, sender: u32) -> Self {
-        let peer = progress
-            .peers
-            .iter()
-            .find(|peer| peer.member == sender && !peer.cursor.is_empty());
-        Self {
-            receiver: progress.member,
-            vector: vector(&progress.vector),
-            comparison: Comparison {
-                reached: peer.map(|peer| (peer.cursor.clone(), vector(&peer.compared))),
-            },
-            is_joining: progress.is_joining,
-            in_rounds: false,
-        }
-    }
-
     /// Returns the position behind the rows that are merged, or that wait in the inbox of the sender.
     pub(crate) fn of_inbox(progress: &SiteProgress, inbox: &Inbox) -> Self {
         let mut received = vector(&inbox.received);
@@ -52,7 +33,6 @@ impl PullPosition {
                 reached: cursor.map(|cursor| (cursor, vector(&inbox.compared))),
             },
             is_joining: progress.is_joining,
-            in_rounds: true,
         }
     }
 
@@ -64,7 +44,7 @@ impl PullPosition {
             is_joining: self.is_joining,
             cursor: self.comparison.cursor().cloned().unwrap_or_default(),
             limit: limits::LIST_KEYS_MAX,
-            in_rounds: self.in_rounds,
+            in_rounds: true,
             ..GetDelta::default()
         }
     }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_data::session::Entered;
-use cairn_model::format_version::{LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_ROUNDS};
 use cairn_model::planted::{Bug, planted};
 use cairn_sites::Vector;
 use cairn_wire::metadata::change_rounds::Step;
@@ -31,7 +30,7 @@ pub(crate) async fn pull(line: Arc<PeerLine>) {
         stored: Vector::default(),
         has_own_changes: false,
         received_ms: 0,
-        ahead: tokio::sync::Mutex::default(),
+        ahead: None,
     };
     let mut failures = 0;
     loop {
@@ -59,7 +58,7 @@ struct Puller {
     /// When the peer was asked for the last moment that is stored, or 0.
     received_ms: u64,
     /// How far the urgent rows are merged, while the other rows are held up.
-    ahead: tokio::sync::Mutex<Option<PullPosition>>,
+    ahead: Option<PullPosition>,
 }
 
 /// Deltas that follow each other.
@@ -72,12 +71,9 @@ struct Pulled {
 
 impl Pulled {
     fn is_whole(&self) -> bool {
-        self.deltas.last().is_some_and(is_whole)
+        let last = self.deltas.last();
+        last.is_some_and(|delta| delta.extent == Some(Extent::Whole(true)))
     }
-}
-
-fn is_whole(delta: &SiteDelta) -> bool {
-    delta.extent == Some(Extent::Whole(true))
 }
 
 /// A delta whose rows have known kinds.
@@ -104,10 +100,6 @@ impl Puller {
         Ok(metadata.site_progress(GetSiteProgress {}).await?)
     }
 
-    async fn level(&self) -> Result<u32, ExchangeFault> {
-        Ok(self.line.service().path.views.get().await?.feature_level)
-    }
-
     /// Takes all that the peer has now.
     async fn step(&mut self) -> Result<(), ExchangeFault> {
         let progress = self.progress().await?;
@@ -120,18 +112,10 @@ impl Puller {
                 "this site was restored from a backup".to_owned(),
             ));
         }
-        let level = self.level().await?;
-        let has_caught_up = if level >= LEVEL_OF_ROUNDS {
-            self.fill_inbox(&progress).await?;
-            true
-        } else {
-            self.merge_batch(&progress, level).await?
-        };
-        if has_caught_up {
-            self.has_own_changes = true;
-            *self.ahead.get_mut() = None;
-            self.line.service().clock.sleep(tuning::PULL_PAUSE).await;
-        }
+        self.fill_inbox(&progress).await?;
+        self.has_own_changes = true;
+        self.ahead = None;
+        self.line.service().clock.sleep(tuning::PULL_PAUSE).await;
         Ok(())
     }
 
@@ -201,86 +185,29 @@ impl Puller {
         Ok(())
     }
 
-    /// Merges one batch at a site that has no inbox yet. Returns whether the batch has reached the end of the peer's log.
-    async fn merge_batch(
-        &self,
-        progress: &SiteProgress,
-        level: u32,
-    ) -> Result<bool, ExchangeFault> {
-        let line = &self.line;
-        let mut position = PullPosition::stored(progress, line.peer.member);
-        let pulled = self.next(&mut position, progress).await?;
-        let (has_caught_up, asked_ms) = (pulled.is_whole(), pulled.asked_ms);
-        let merging = async {
-            for delta in pulled.deltas {
-                if !is_whole(&delta) || !is_merged(&delta, progress, level) {
-                    let Parts { head, rows, extent } = Parts::of(delta)?;
-                    transfer::merge_rows(line, &head, rows).await?;
-                    let session = line.service().enter().await?;
-                    entries::merge(&session, &head, Vec::new(), Some(extent)).await?;
-                }
-            }
-            Ok::<(), ExchangeFault>(())
-        };
-        let reading_ahead = async {
-            loop {
-                line.service().clock.sleep(tuning::RENEW).await;
-                self.read_ahead().await;
-            }
-        };
-        tokio::select! {
-            biased;
-            merged = Box::pin(merging) => merged?,
-            () = Box::pin(reading_ahead) => {}
-        }
-        if has_caught_up {
-            let mut state = lock(&line.state);
-            (state.received_ms, state.caught_up_ms) = (asked_ms, asked_ms);
-        }
-        Ok(has_caught_up)
-    }
-
-    /// Waits before the next attempt. If one row holds up the others, the urgent rows behind it are merged meanwhile.
+    /// Waits before the next attempt. If this site is full, the urgent rows that it cannot store are merged meanwhile.
     async fn pause(&mut self, fault: &ExchangeFault, failures: u32) {
         let clock = Arc::clone(&self.line.service().clock);
-        let is_held_up = match fault {
-            ExchangeFault::Full => true,
-            ExchangeFault::Unreachable(_) | ExchangeFault::Outdated(_) => false,
-            ExchangeFault::Refused(_) | ExchangeFault::Invalid(_) | ExchangeFault::Here(_) => {
-                let level = self.level().await;
-                level.is_ok_and(|level| level < LEVEL_OF_ROUNDS)
-            }
-        };
-        if !is_held_up {
-            *self.ahead.get_mut() = None;
+        if *fault != ExchangeFault::Full {
+            self.ahead = None;
             return clock.sleep(tuning::retry(failures)).await;
         }
         let until = clock.monotonic() + tuning::retry(failures).max(tuning::FULL_PAUSE / 2);
         while clock.monotonic() < until {
-            self.read_ahead().await;
+            match Box::pin(self.merge_urgent_rows()).await {
+                Ok(position) => self.ahead = Some(position),
+                Err(error) => tracing::debug!(%error, "the urgent rows of a site cannot be merged"),
+            }
             clock.sleep(tuning::PULL_LOOK).await;
         }
     }
 
-    async fn read_ahead(&self) {
-        let mut ahead = self.ahead.lock().await;
-        match Box::pin(self.merge_urgent_rows(ahead.clone())).await {
-            Ok(position) => *ahead = Some(position),
-            Err(error) => tracing::debug!(%error, "the urgent rows of a site cannot be merged"),
-        }
-    }
-
     /// Merges the revocations in the next batch, and returns the position behind it.
-    async fn merge_urgent_rows(
-        &self,
-        position: Option<PullPosition>,
-    ) -> Result<PullPosition, ExchangeFault> {
+    async fn merge_urgent_rows(&self) -> Result<PullPosition, ExchangeFault> {
         let progress = self.progress().await?;
-        let has_rounds = self.level().await? >= LEVEL_OF_ROUNDS;
-        let mut position = match position {
+        let mut position = match self.ahead.clone() {
             Some(position) => position,
-            None if has_rounds => PullPosition::of_inbox(&progress, &self.inbox().await?),
-            None => PullPosition::stored(&progress, self.line.peer.member),
+            None => PullPosition::of_inbox(&progress, &self.inbox().await?),
         };
         let pulled = self.next(&mut position, &progress).await?;
         let session = self.line.service().enter().await?;
@@ -291,14 +218,10 @@ impl Puller {
                 extent,
             } = Parts::of(delta)?;
             rows.retain(|row| match row {
-                Row::Version(version) => has_rounds && may_restrict(version),
+                Row::Version(version) => may_restrict(version),
                 Row::Annotation(_) | Row::BucketSnapshot(_) => false,
                 _ => true,
             });
-            if !has_rounds {
-                entries::merge(&session, &head, rows, None).await?;
-                continue;
-            }
             // The vector of the peer tells what the peer lacks, which this site shows also while it is full.
             let is_heard = progress
                 .peers
@@ -407,7 +330,6 @@ impl InboxWriter<'_> {
         let newest = vector(&head.vector).newest();
         for row in pages.iter().flat_map(|page| &page.rows) {
             if let Some(Row::Annotation(annotation)) = &row.row
-                && head.sender_level >= LEVEL_OF_ROUNDS
                 && vector(&annotation.stamp).newest() > newest
             {
                 self.unsettled.insert(annotation.bucket.clone());
@@ -445,49 +367,4 @@ fn is_in_inbox(delta: &SiteDelta, inbox: &Inbox, progress: &SiteProgress) -> boo
     let mut peers = progress.peers.iter();
     let is_awaited = peers.any(|peer| peer.member == head.member && peer.is_awaited);
     is_repeated && delta.rows.is_empty() && moment.position == inbox.revision && !is_awaited
-}
-
-/// Like [`is_in_inbox`], for a site without an inbox. `level` is the feature level of this site.
-fn is_merged(delta: &SiteDelta, progress: &SiteProgress, level: u32) -> bool {
-    if !delta.rows.is_empty() || progress.is_joining {
-        return false;
-    }
-    let Some(head) = &delta.head else {
-        return false;
-    };
-    let peer = progress
-        .peers
-        .iter()
-        .find(|peer| peer.member == head.member);
-    peer.is_some_and(|peer| {
-        let has_level = level < LEVEL_OF_BUCKET_SNAPSHOTS || peer.level == head.sender_level;
-        has_level && !peer.is_awaited && peer.confirmed == head.vector && peer.heard == head.vector
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use cairn_wire::metadata::SitePeer;
-
-    use super::*;
-
-    #[test]
-    fn an_idle_site_stores_the_new_level_of_its_peer_as_soon_as_it_can() {
-        let head = SiteHead {
-            sender_level: 18,
-            ..SiteHead::default()
-        };
-        let delta = SiteDelta {
-            head: Some(head),
-            ..SiteDelta::default()
-        };
-        let mut progress = SiteProgress {
-            peers: vec![SitePeer::default()],
-            ..SiteProgress::default()
-        };
-        assert!(is_merged(&delta, &progress, 15));
-        assert!(!is_merged(&delta, &progress, 18));
-        progress.peers[0].level = 18;
-        assert!(is_merged(&delta, &progress, 18));
-    }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::limits;
 use cairn_wire::metadata::{Inbox, ListQueues, QueueName, QueuesAnswer};
 use cairn_world::lock;
@@ -65,9 +64,6 @@ impl QueueTasks {
 
     async fn look(&mut self) -> Result<(), ExchangeFault> {
         let service = self.line.service();
-        if !service.path.views.has_level(LEVEL_OF_ROUNDS).await? {
-            return Ok(());
-        }
         let now = service.clock.monotonic();
         let received_ms = lock(&self.line.state).received_ms;
         let inbox = *self.page(None, 0).await?.inbox.unwrap_or_default();

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use cairn_api::sites::State;
 use cairn_boxed::boxed;
 use cairn_data::error;
-use cairn_model::format_version::LEVEL_OF_SITES;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::{GetSiteProgress, SiteProgress};
 use cairn_world::lock;
@@ -24,12 +23,8 @@ impl Exchange {
     }
 
     pub(crate) async fn read_state(&self) -> Result<(SiteProgress, State), S3Error> {
-        let path = &self.service.path;
-        let mut progress = SiteProgress::default();
-        if path.views.has_level(LEVEL_OF_SITES).await? {
-            let answer = path.metadata.site_progress(GetSiteProgress {}).await;
-            progress = answer.map_err(error::of_query)?;
-        }
+        let answer = self.service.path.metadata.site_progress(GetSiteProgress {});
+        let progress = answer.await.map_err(error::of_query)?;
         let state = self.state_of(&progress).await?;
         self.may_be_closed
             .store(state.is_closed(), Ordering::Relaxed);

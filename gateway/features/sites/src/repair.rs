@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Stamp, Vector};
 use cairn_wire::metadata::shared_row::Row;
@@ -78,7 +77,11 @@ impl RepairPass<'_> {
             let next = position::next_request(&request, &delta);
             match self.merge(delta).await {
                 Ok(()) => {}
-                Err(fault @ (ExchangeFault::Unreachable(_) | ExchangeFault::Outdated(_))) => {
+                Err(
+                    fault @ (ExchangeFault::Unreachable(_)
+                    | ExchangeFault::Outdated(_)
+                    | ExchangeFault::BelowFloor(_)),
+                ) => {
                     return Err(fault);
                 }
                 // One damaged version must not keep back the others. The sums go on showing it.
@@ -164,14 +167,12 @@ impl RepairPass<'_> {
             }
         }
         let (versions, others) = transfer::split(rows);
-        entries::merge(&self.line.service().enter().await?, &head, others, None).await?;
+        entries::merge(&self.line.service().enter().await?, &head, others).await?;
         let needs = transfer::examine(self.line, &versions).await?;
-        let has_rounds = self.line.service().path.views.has_level(LEVEL_OF_ROUNDS);
-        let has_rounds = has_rounds.await?;
         let mut versions: Vec<_> = versions.into_iter().zip(needs).collect();
         // A change that waits for its round, or for an owed version, must not pass them.
         versions.retain(|(version, need)| {
-            (need.may_repair || !has_rounds)
+            need.may_repair
                 && (!need.needs_content || self.may_add(&version.bucket, &version.version))
         });
         // One damaged version must not keep back the rows that need no transfer.

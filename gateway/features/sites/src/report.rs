@@ -10,7 +10,7 @@ use crate::bandwidth::StoredBandwidth;
 use crate::lacks::{self, OwedList};
 use crate::line::LineState;
 use crate::members::{self, SiteMembers};
-use crate::{Exchange, SiteError, documents, orders, restrictions, tuning};
+use crate::{Exchange, SiteError, documents, floor, orders, restrictions, tuning};
 
 fn name_of(row: &SharedMember) -> SiteName {
     SiteName {
@@ -42,7 +42,10 @@ fn peer_report(
     let backlog = members.backlog_of(peer.member);
     let lag_seconds = backlog.map(|backlog| lag_seconds(backlog, &line, now_ms));
     let repairing = orders::is_pending(order, &line);
-    let (has_contact, is_silent) = (line.contact_ms != 0, line.is_silent(now_ms));
+    // A site that answers and is refused must not be shown as offline.
+    let is_refused = floor::require(&peer.name, line.level)
+        .is_err_and(|fault| line.problem == Some(fault.to_string()));
+    let (has_contact, is_silent) = (line.contact_ms != 0, line.is_silent(now_ms) && !is_refused);
     let problem = if line.stored_ms != 0 && line.stored_ms + tuning::STATE_VALID_MS < now_ms {
         Some("no gateway with --sites or --site-listen pulls from it".to_owned())
     } else {

@@ -60,7 +60,7 @@ async fn check_page(
     for mut answer in answers {
         let delta = answer.pop().ok_or(UNEXPECTED)?;
         let rows = delta.rows.into_iter().filter_map(|row| row.row).collect();
-        entries::merge(&session, &delta.head.ok_or(UNEXPECTED)?, rows, None).await?;
+        entries::merge(&session, &delta.head.ok_or(UNEXPECTED)?, rows).await?;
     }
     let reached = SiteReturn {
         sponsor: reached.sponsor,

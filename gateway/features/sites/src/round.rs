@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_wire::metadata::change_rounds::Step;
 use cairn_wire::metadata::{BucketQueue, BucketRound, GetRound, QueueName, Refusal, RoundAnswer};
 use cairn_world::lock;
@@ -218,10 +217,10 @@ impl RoundWorker {
             return Ok(());
         }
         self.unreachable_at = None;
-        let duty = match (first.peer_level >= LEVEL_OF_ROUNDS, self.is_held) {
-            (false, _) => SenderDuty::None,
-            (true, false) => SenderDuty::MayHold,
-            (true, true) => SenderDuty::Holds,
+        let duty = if self.is_held {
+            SenderDuty::Holds
+        } else {
+            SenderDuty::MayHold
         };
         let now = self.now();
         let transfer = Arc::new(RoundTransfer {
@@ -245,7 +244,7 @@ impl RoundWorker {
         let pass = tokio::select! {
             biased;
             pass = Box::pin(self.pass(&transfer, first)) => pass?,
-            never = Box::pin(self.hold.keep(queue, round, duty)) => match never {},
+            never = Box::pin(self.hold.keep(queue, round)) => match never {},
             never = recovery => match never {},
         };
         match pass.fault {
@@ -306,7 +305,7 @@ impl RoundWorker {
         self.failures += 1;
         let mut pause = tuning::transfer_retry(self.failures);
         let problem = match fault {
-            RowFault::Other(ExchangeFault::Unreachable(_)) => {
+            RowFault::Other(ExchangeFault::Unreachable(_) | ExchangeFault::BelowFloor(_)) => {
                 self.unreachable_at = Some(lock(&self.line.state).contact_ms);
                 pause = tuning::retry(self.failures);
                 None

@@ -20,8 +20,6 @@ use crate::{entries, tuning};
 /// What the peer does so that the chunks of a round stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SenderDuty {
-    /// Its release knows no holds.
-    None,
     /// It can have deleted a chunk before the hold began.
     MayHold,
     /// It has held the round since before its moment.
@@ -55,7 +53,7 @@ enum Absence {
 }
 
 impl Absence {
-    /// Refusals are text, also in older releases.
+    /// Refusals are text.
     fn of(refusal: &str) -> Self {
         if refusal.contains(HAS_BEEN_DELETED) {
             Self::Deleted
@@ -76,15 +74,11 @@ enum Verdict {
 
 /// Decides about a version that the peer still has, but whose chunks it does not send.
 fn verdict(absence: Absence, duty: SenderDuty, failing_for: Duration) -> Verdict {
-    let patience = match duty {
-        SenderDuty::None => tuning::OLDER_UNREADABLE_PATIENCE,
-        SenderDuty::MayHold | SenderDuty::Holds => tuning::UNREADABLE_PATIENCE,
-    };
     match (absence, duty) {
         // An annotation may have been replaced.
         (Absence::Deleted, SenderDuty::MayHold) => Verdict::SealAgain,
         (Absence::Deleted | Absence::Lost, _) => Verdict::Owed,
-        (Absence::Unknown, _) if failing_for >= patience => Verdict::Owed,
+        (Absence::Unknown, _) if failing_for >= tuning::UNREADABLE_PATIENCE => Verdict::Owed,
         (Absence::Unknown, _) => Verdict::Retry,
     }
 }
@@ -119,15 +113,14 @@ impl RoundTransfer {
             ExchangeFault::Invalid(_) => Absence::Unknown,
             ExchangeFault::Unreachable(_)
             | ExchangeFault::Outdated(_)
+            | ExchangeFault::BelowFloor(_)
             | ExchangeFault::Full
             | ExchangeFault::Here(_) => return Err(fault.into()),
         };
-        if self.duty != SenderDuty::None {
-            match Box::pin(CurrentVersion::ask(&self.line, &version)).await? {
-                None => return Err(RowFault::Forgotten),
-                Some(current) if !current.is(&version) => return Err(RowFault::Superseded),
-                Some(_) => {}
-            }
+        match Box::pin(CurrentVersion::ask(&self.line, &version)).await? {
+            None => return Err(RowFault::Forgotten),
+            Some(current) if !current.is(&version) => return Err(RowFault::Superseded),
+            Some(_) => {}
         }
         let problem = format!("{} does not arrive: {fault}", path_of(&version));
         match verdict(absence, self.duty, self.failing_for) {
@@ -174,11 +167,8 @@ mod tests {
             (Lost, MayHold, 0, Owed),
             (Deleted, MayHold, 9_999, SealAgain),
             (Deleted, Holds, 0, Owed),
-            (Deleted, None, 0, Owed),
             (Unknown, Holds, 599, Retry),
             (Unknown, MayHold, 600, Owed),
-            (Unknown, None, 9, Retry),
-            (Unknown, None, 10, Owed),
         ] {
             let found = verdict(absence, duty, Duration::from_secs(seconds));
             assert_eq!(found, expected, "{absence:?} {duty:?} {seconds}");

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_rpc::sites::{Priority, SiteCaller, SiteResponse, SiteServer};
 use cairn_service::chunks::HAS_BEEN_DELETED;
@@ -66,8 +67,9 @@ fn to_stranger(outcome: Result<Outcome, SiteError>) -> SiteResponse {
     outcome.map_or_else(|error| last(refusal(error.message())), urgent)
 }
 
-fn call_in(request: Bytes) -> Option<Call> {
-    Request::from_bytes(request).ok()?.call
+/// An invalid request has no call.
+fn decoded(request: Bytes) -> Request {
+    Request::from_bytes(request).unwrap_or_default()
 }
 
 fn priority_of(piece: &ReadPiece) -> Priority {
@@ -78,12 +80,12 @@ fn priority_of(piece: &ReadPiece) -> Priority {
     }
 }
 
-/// Returns the number of a caller with this row, or why it gets no answers.
-fn admitted(row: Option<&SharedMember>) -> Result<u32, &'static str> {
+/// Returns the row of a caller, or why it gets no answers.
+fn admitted(row: Option<&SharedMember>) -> Result<&SharedMember, &'static str> {
     match row {
         None => Err("the news that the caller has joined has not arrived yet"),
         Some(row) if row.removed => Err(REMOVED),
-        Some(row) => Ok(row.member),
+        Some(row) => Ok(row),
     }
 }
 
@@ -96,7 +98,8 @@ impl SiteServer for PeerServer {
     async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse {
         let exchange = &self.exchange;
         let now = exchange.service.clock.monotonic();
-        let call = match call_in(request) {
+        let Request { call, least_level } = decoded(request);
+        let call = match call {
             Some(Call::Offer(offer)) if exchange.routes.is_sponsor(caller.key, now) => {
                 return urgent(Outcome::Offer(exchange.accept_offer(caller, &offer).await));
             }
@@ -144,8 +147,8 @@ impl SiteServer for PeerServer {
         if let (None, Call::Pull(request)) = (row, &call) {
             exchange.note_unknown_caller(Some(request.member));
         }
-        let member = match admitted(row) {
-            Ok(member) => member,
+        let peer = match admitted(row) {
+            Ok(peer) => peer,
             // The site behind a relay would take the refusal for the news of its own removal.
             Err(_) if matches!(call, Call::Relayed(_)) => {
                 let why =
@@ -158,9 +161,9 @@ impl SiteServer for PeerServer {
             Call::Offer(offer) => Ok(urgent(Outcome::Offer(
                 exchange.accept_offer(caller, &offer).await,
             ))),
-            Call::Relay(relay) => Ok(self.relay(&members, member, relay).await),
+            Call::Relay(relay) => Ok(self.relay(&members, peer.member, relay).await),
             Call::Relayed(relayed) => self.answer_relayed(&members, relayed).await,
-            call => self.answer_member(&members, member, call).await,
+            call => self.answer_member(&members, peer, least_level, call).await,
         };
         answered.unwrap_or_else(|fault| urgent(refusal(&fault.to_string())))
     }
@@ -172,7 +175,7 @@ impl PeerServer {
         let Some(peer) = members.peers().find(|peer| peer.member == relay.member) else {
             return urgent(Outcome::NotRelayed("it is no member there".to_owned()));
         };
-        let priority = match call_in(relay.request.clone()) {
+        let priority = match decoded(relay.request.clone()).call {
             Some(Call::Piece(piece)) => priority_of(&piece),
             _ => Priority::Urgent,
         };
@@ -197,17 +200,24 @@ impl PeerServer {
         relayed: Relay,
     ) -> Result<SiteResponse, ExchangeFault> {
         let refused = |why: &str| ExchangeFault::Here(why.to_owned());
-        let member = admitted(members.numbered(relayed.member)).map_err(refused)?;
-        let call = call_in(relayed.request).ok_or_else(|| refused(UNKNOWN))?;
-        self.answer_member(members, member, call).await
+        let peer = admitted(members.numbered(relayed.member)).map_err(refused)?;
+        let Request { call, least_level } = decoded(relayed.request);
+        let call = call.ok_or_else(|| refused(UNKNOWN))?;
+        self.answer_member(members, peer, least_level, call).await
     }
 
+    /// `least_level` is as in [`Request`].
     async fn answer_member(
         &self,
         members: &SiteMembers,
-        member: u32,
+        peer: &SharedMember,
+        least_level: u32,
         call: Call,
     ) -> Result<SiteResponse, ExchangeFault> {
+        if least_level < LEVEL_FLOOR {
+            self.exchange.require_floor(peer).await?;
+        }
+        let member = peer.member;
         let metadata = &self.exchange.service.path.metadata;
         Ok(match call {
             Call::Pull(request) => {
@@ -296,6 +306,7 @@ impl PeerServer {
         let keys = SiteKeys::open(service, &members.answer.sealed_key).await?;
         for delta in &mut deltas {
             keys.export(delta, service.entropy.as_ref())?;
+            delta.head.get_or_insert_default().level = LEVEL_FLOOR;
         }
         let line: LineState = documents::read(service, &documents::of_line(receiver)).await?;
         let notes = SiteNotes {

@@ -4,7 +4,6 @@ use cairn_api::sites::{DefaultsChange, LocalBucket, NewBuckets, NewSite, ShareRe
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
 use cairn_model::{limits, typed};
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::entry::Command;
@@ -38,15 +37,6 @@ impl SiteMembers {
 }
 
 impl Exchange {
-    async fn require_sharing(&self) -> Result<(), SiteError> {
-        let views = &self.service.path.views;
-        let feature = "Local buckets and shared buckets without versioning";
-        views
-            .require_level(LEVEL_OF_BUCKET_SHARING, feature, "this request")
-            .await?;
-        Ok(())
-    }
-
     async fn named_bucket(&self, name: &str) -> Result<Bucket, SiteError> {
         let name = format!("{:.80}", typed::unquoted(name));
         let missing = SiteError::Invalid(format!("this cluster has no bucket {name:?}"));
@@ -71,9 +61,6 @@ impl Exchange {
                 "a request can name {} local buckets",
                 limits::SITE_LOCAL_BUCKETS_NAMED
             )));
-        }
-        if !site.local.is_empty() || site.versioning == Some(false) {
-            self.require_sharing().await?;
         }
         let members = self.read_members().await?;
         if let Some(members) = &members
@@ -137,7 +124,6 @@ impl Exchange {
     }
 
     async fn change_sharing(&self, change: Change) -> Result<(), SiteError> {
-        self.require_sharing().await?;
         let command = Command::ChangeSites(ChangeSites {
             change: Some(change),
             origin: None,

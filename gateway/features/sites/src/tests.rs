@@ -1,6 +1,7 @@
 //! The rules of the exchange between two sites.
 
 mod administrators;
+mod floor;
 mod order;
 mod persons;
 mod rounds;

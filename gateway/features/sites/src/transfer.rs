@@ -1,4 +1,4 @@
-//! Merges versions of a peer outside a round: for a repair, for an owed version, and at a site that has no inbox yet.
+//! Merges versions of a peer outside a round: for a repair, and for an owed version.
 
 use cairn_data::session::Entered;
 use cairn_wire::metadata::shared_row::Row;
@@ -13,7 +13,7 @@ use crate::entries;
 use crate::error::ExchangeFault;
 use crate::exchange::UNEXPECTED;
 use crate::line::PeerLine;
-use crate::position::{self, PullPosition};
+use crate::position;
 
 /// Returns what this site needs in order to merge versions.
 pub(crate) async fn examine(
@@ -48,7 +48,7 @@ pub(crate) struct CurrentVersion {
 }
 
 impl CurrentVersion {
-    /// Asks a peer of feature level 22 or more. Returns `None` if the peer has no trace of the version.
+    /// Asks the peer. Returns `None` if the peer has no trace of the version.
     pub(crate) async fn ask(
         line: &PeerLine,
         asked: &SharedVersion,
@@ -106,19 +106,6 @@ pub(crate) fn split(rows: Vec<Row>) -> (Vec<SharedVersion>, Vec<Row>) {
     (versions, others)
 }
 
-/// Merges the rows of a delta.
-pub(crate) async fn merge_rows(
-    line: &PeerLine,
-    head: &SiteHead,
-    rows: Vec<Row>,
-) -> Result<(), ExchangeFault> {
-    // The account of a bucket decides what a version needs.
-    let (versions, others) = split(rows);
-    entries::merge(&line.service().enter().await?, head, others, None).await?;
-    let needs = examine(line, &versions).await?;
-    merge_versions(line, head, versions.into_iter().zip(needs).collect()).await
-}
-
 /// Merges versions. Those without chunks come last and only if the others have arrived, because they include the deletions.
 pub(crate) async fn merge_versions(
     line: &PeerLine,
@@ -144,7 +131,7 @@ pub(crate) async fn merge_versions(
     }
     let outcomes = join_all(transfers).await;
     outcomes.into_iter().collect::<Result<(), _>>()?;
-    entries::merge(&line.service().enter().await?, head, rows, None).await
+    entries::merge(&line.service().enter().await?, head, rows).await
 }
 
 /// Fetches and merges a version with all its annotations.
@@ -193,16 +180,16 @@ pub(crate) async fn merge_version(
             annotation.content = Some(brought.content.clone());
             merge_one(&brought.session, &head, Row::Annotation(annotation)).await?;
         }
-        entries::merge(&line.service().enter().await?, &head, inline, None).await?;
+        entries::merge(&line.service().enter().await?, &head, inline).await?;
     }
     Ok(())
 }
 
 async fn merge_one(session: &Entered, head: &SiteHead, row: Row) -> Result<(), ExchangeFault> {
-    entries::merge(session, head, vec![row], None).await
+    entries::merge(session, head, vec![row]).await
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Annotations {
     All,
     /// Those that the vector of this site does not cover.
@@ -231,13 +218,15 @@ async fn read_annotations(
 ) -> Result<Vec<SiteDelta>, ExchangeFault> {
     let metadata = &line.service().path.metadata;
     let progress = metadata.site_progress(GetSiteProgress {}).await?;
-    let mut request = PullPosition::stored(&progress, line.peer.member).request();
-    match which {
-        Annotations::All => {
-            request.vector.clear();
-            request.is_joining = true;
-        }
-        Annotations::New => position::doubt_own_changes(&mut request, &progress, line.peer.member),
+    let mut request = GetDelta {
+        member: progress.member,
+        is_joining: true,
+        ..GetDelta::default()
+    };
+    if which == Annotations::New {
+        request.vector = progress.vector.clone();
+        request.is_joining = progress.is_joining;
+        position::doubt_own_changes(&mut request, &progress, line.peer.member);
     }
     let mut pages = Vec::new();
     let mut after = Some(String::new());

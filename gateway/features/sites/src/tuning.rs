@@ -23,8 +23,6 @@ const TRANSFER_RETRY_MAX: Duration = Duration::from_secs(60);
 pub(crate) const FULL_PAUSE: Duration = Duration::from_secs(10);
 /// How long a round waits for a version that its peer cannot read but does not call lost. The version is then owed.
 pub(crate) const UNREADABLE_PATIENCE: Duration = Duration::from_secs(600);
-/// The same for a peer without rounds, whose order is not promised.
-pub(crate) const OLDER_UNREADABLE_PATIENCE: Duration = Duration::from_secs(10);
 /// The pause between two attempts at all owed versions.
 pub(crate) const OWED_PAUSE: Duration = Duration::from_secs(10);
 pub(crate) const OWED_PAUSE_MAX: Duration = Duration::from_secs(3_600);

@@ -1,11 +1,10 @@
 //! Asks one peer for the chunks that this site cannot read, and answers such requests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_service::Service;
 use cairn_wire::metadata::{Chunk, ChunkKey, GetChunks, ListBuckets};
 use cairn_wire::sites::request::Call;
@@ -17,10 +16,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use crate::error::ExchangeFault;
 use crate::exchange::{PeerAnswer, UNEXPECTED};
 use crate::line::PeerLine;
-use crate::members::address_of;
 
-/// The domains that are tried at a peer which cannot name that of an account. Sites number them from 1.
-const GUESSED_DOMAINS: u64 = 32;
 const PIECES_AT_ONCE: usize = 8;
 /// For how long a peer that is down is left out, because each call waits for a timeout.
 const SILENCE: Duration = Duration::from_secs(60);
@@ -29,37 +25,22 @@ const SILENCE: Duration = Duration::from_secs(60);
 pub(super) struct Donor {
     pub(super) line: Arc<PeerLine>,
     silent_until: Mutex<Duration>,
-    /// For the domains of this site, the last guess that was right.
-    guessed: Mutex<BTreeMap<u64, u64>>,
 }
 
 /// What decides whether a peer that answers is worth asking again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct DonorState {
     member: u32,
-    level: u32,
     unreadable_chunks: Option<u64>,
     repaired_own: u64,
     repaired_asked: u64,
 }
 
 /// What a peer has of some chunks.
-pub(super) enum ChunkOffer {
-    Listed {
-        domain: u64,
-        hashes: BTreeSet<Bytes>,
-    },
-    /// The peer is too old to tell.
-    Unknown,
-}
-
-impl ChunkOffer {
-    pub(super) fn may_have(&self, row: &Chunk) -> bool {
-        match self {
-            Self::Listed { hashes, .. } => hashes.contains(&row.sha256),
-            Self::Unknown => true,
-        }
-    }
+pub(super) struct ChunkOffer {
+    /// The domain in which the peer has them.
+    pub(super) domain: u64,
+    pub(super) hashes: BTreeSet<Bytes>,
 }
 
 impl Donor {
@@ -67,7 +48,6 @@ impl Donor {
         Self {
             line,
             silent_until: Mutex::default(),
-            guessed: Mutex::default(),
         }
     }
 
@@ -76,7 +56,6 @@ impl Donor {
         let state = lock(&self.line.state);
         state.problem.is_none().then_some(DonorState {
             member: self.line.peer.member,
-            level: state.level,
             unreadable_chunks: state.unreadable_there,
             repaired_own: state.repaired_own,
             repaired_asked: state.repaired_asked,
@@ -89,69 +68,27 @@ impl Donor {
         self.state().is_none() && now < *lock(&self.silent_until)
     }
 
-    async fn call(&self, call: Call) -> Result<PeerAnswer, ExchangeFault> {
-        let exchange = &self.line.all.exchange;
-        let to = address_of(&self.line.peer.public_key, &self.line.peer.addresses);
-        let answer = exchange.call(&to, call).await;
-        if matches!(answer, Err(ExchangeFault::Unreachable(_))) {
-            *lock(&self.silent_until) = exchange.service.clock.monotonic() + SILENCE;
-        }
-        answer
-    }
-
-    /// Asks which chunks of an account the peer has. An older peer would close the connection on this request.
+    /// Asks which chunks of an account the peer has.
     pub(super) async fn offer(
         &self,
         owner: &str,
         rows: &[Chunk],
     ) -> Result<ChunkOffer, ExchangeFault> {
-        if lock(&self.line.state).level < LEVEL_OF_ROUNDS {
-            return Ok(ChunkOffer::Unknown);
-        }
         let call = Call::FindChunks(FindChunks {
             account: owner.to_owned(),
             sha256: rows.iter().map(|row| row.sha256.clone()).collect(),
         });
-        match self.call(call).await? {
-            PeerAnswer::Other(Outcome::FoundChunks(found)) => Ok(ChunkOffer::Listed {
+        let answer = self.line.call(call).await;
+        if matches!(answer, Err(ExchangeFault::Unreachable(_))) {
+            *lock(&self.silent_until) = self.line.service().clock.monotonic() + SILENCE;
+        }
+        match answer? {
+            PeerAnswer::Other(Outcome::FoundChunks(found)) => Ok(ChunkOffer {
                 domain: found.domain,
                 hashes: found.sha256.into_iter().collect(),
             }),
             _ => Err(UNEXPECTED),
         }
-    }
-
-    /// Returns the domain in which the peer has a chunk. A guess is safe, because the hash proves the bytes.
-    pub(super) async fn locate(
-        &self,
-        offer: &ChunkOffer,
-        row: &Chunk,
-    ) -> Result<Option<u64>, ExchangeFault> {
-        if let ChunkOffer::Listed { domain, .. } = offer {
-            return Ok(Some(*domain));
-        }
-        let last = lock(&self.guessed).get(&row.domain).copied();
-        let first = last.unwrap_or(row.domain);
-        let others = (1..=GUESSED_DOMAINS).filter(|domain| *domain != first);
-        let domains: Vec<u64> = std::iter::once(first).chain(others).collect();
-        for domain in domains {
-            let call = Call::Piece(ReadPiece {
-                domain,
-                sha256: row.sha256.clone(),
-                offset: 0,
-                length: 1,
-                is_bulk: false,
-            });
-            match self.call(call).await {
-                Ok(_) => {
-                    lock(&self.guessed).insert(row.domain, domain);
-                    return Ok(Some(domain));
-                }
-                Err(ExchangeFault::Refused(_)) => {}
-                Err(fault) => return Err(fault),
-            }
-        }
-        Ok(None)
     }
 
     /// Returns the unverified pieces of a chunk, within the bandwidth limit.

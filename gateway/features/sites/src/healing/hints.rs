@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_model::{ChunkId, DomainId, Sha256};
 use cairn_objects::S3Error;
 use serde::{Deserialize, Serialize};
@@ -88,7 +87,7 @@ impl Healer {
         }
         let members = self.exchange.members().await?;
         let is_current = members.is_some_and(|members| members.membership() == hints.membership);
-        if !is_current || !service.path.views.has_level(LEVEL_OF_ROUNDS).await? {
+        if !is_current {
             *last = hints;
             return Ok(());
         }

@@ -3,8 +3,6 @@ use cairn_api::sites::{Bandwidth, Comparison, DataFault, DefaultsChange};
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::compression;
 use cairn_fakes::keyspace::chunk::ChunkKey;
-use cairn_fakes::keyspace::cluster::ClusterKey;
-use cairn_model::format_version::LEVEL_OF_ROUNDS;
 use cairn_objects::Code;
 use cairn_service::chunks::ChunkHealing;
 use cairn_wire::metadata::entry::Command;
@@ -117,18 +115,6 @@ async fn a_peer_that_comes_back_is_asked_at_once() {
     network.set(NetworkState::Up);
     pass(20).await;
     assert_eq!(suspects(east), []);
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_older_peer_heals_too_and_is_not_asked_about_its_data() {
-    let TwoSites { east, west, .. } = &with_one_object().await;
-    west.metadata
-        .change_row(&ClusterKey, |row| row.level = LEVEL_OF_ROUNDS - 1);
-    pass(10).await;
-    lose_and_scrub(east);
-    pass(10).await;
-    assert_eq!(east.get("photo").await, Some(long_body()));
-    assert!(!compare(east, "west").await.covers_data);
 }
 
 #[tokio::test(start_paused = true)]

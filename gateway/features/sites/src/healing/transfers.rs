@@ -118,7 +118,7 @@ impl Healer {
         failure.map_or(Ok(healed.len() as u64), Err)
     }
 
-    /// Tries those of the chunks that a peer may have.
+    /// Tries those of the chunks that a peer has.
     async fn visit(
         &self,
         donor: &Donor,
@@ -146,7 +146,7 @@ impl Healer {
         };
         let mut attempts = Vec::new();
         for row in rows {
-            if let Some(chunk) = id_of(row).filter(|_| visit.offer.may_have(row)) {
+            if let Some(chunk) = id_of(row).filter(|_| visit.offer.hashes.contains(&row.sha256)) {
                 attempts.push(visit.attempt(chunk, row));
             }
         }
@@ -185,14 +185,11 @@ impl Visit<'_> {
 
     async fn transfer(&self, chunk: ChunkId, row: &Chunk) -> Result<Attempt, ExchangeFault> {
         let service = self.healer.service();
-        let Some(domain) = self.donor.locate(&self.offer, row).await? else {
-            return Ok(Attempt::Undelivered);
-        };
         if !service.is_chunk_unreadable(chunk).await? {
             return Ok(Attempt::Needless);
         }
         let is_bulk = self.urgency == Urgency::Background;
-        let pieces = self.donor.fetch(domain, row, is_bulk).await?;
+        let pieces = self.donor.fetch(self.offer.domain, row, is_bulk).await?;
         match service.heal_chunk(chunk, pieces).await {
             Ok(ChunkHealing::Replaced) => Ok(Attempt::Healed),
             Ok(ChunkHealing::Obsolete) => Ok(Attempt::Needless),

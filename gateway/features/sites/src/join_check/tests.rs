@@ -291,9 +291,13 @@ impl StoreContents {
         self
     }
 
-    fn provider(self, prefix: Option<&str>) -> Self {
+    fn provider(mut self, prefix: Option<&str>) -> Self {
         let rules = Vec::from_iter(prefix.map(|prefix| json!({ "id": prefix, "prefix": prefix })));
         let provider = json!({ "address": "id.example.com", "maps_claims": prefix.is_some(), "claim_rules": rules });
+        if prefix.is_some() {
+            let mapped = mapped_provider(&serde_json::from_value(provider.clone()).unwrap());
+            self.mapped_providers.insert(mapped.issuer.clone(), mapped);
+        }
         self.record(5, &provider)
     }
 

@@ -1,15 +1,11 @@
-//! Named administrators exist only among sites that protect their records.
+//! A promotion takes effect only once all sites protect its records.
 
 use std::time::Duration;
 
-use cairn_api::sites::NewSite;
-use cairn_fakes::keyspace::site::ProgressKey;
 use cairn_identity::iam::documents::{GroupDocument, UserDocument};
 use cairn_identity::iam::{Account, Directory, IamError, Kept as _, Request, Target};
-use cairn_wire::sites::{Inspect, Join};
 
 use crate::fixture::{NetworkState, TestSite, TwoSites, long_body, pass};
-use crate::{membership, token};
 
 const ADMINISTRATOR: &str = "arn:aws:iam::aws:policy/CairnAdministrator";
 
@@ -44,61 +40,6 @@ async fn add_administrators(site: &TestSite) -> Result<(), IamError> {
         all.attach::<GroupDocument>("ops", ADMINISTRATOR)
     });
     added.await
-}
-
-#[tokio::test(start_paused = true)]
-async fn administrators_wait_until_every_site_has_reported_its_level() {
-    let TwoSites {
-        east,
-        west,
-        network,
-    } = TwoSites::joined().await;
-    network.set(NetworkState::Cut);
-    pass(2).await;
-    east.metadata
-        .change_row(&ProgressKey, |progress| progress.peers[0].level = 19);
-    let refused = add_administrators(&east).await.unwrap_err();
-    assert!(
-        format!("{refused:?}").contains("the site west"),
-        "{refused:?}"
-    );
-    network.set(NetworkState::Up);
-    // Only the row was changed here, so the level arrives with the next change.
-    west.put("key", "text").await;
-    pass(20).await;
-    add_administrators(&east).await.unwrap();
-    pass(20).await;
-    let identities = &west.gateway.service.identities;
-    assert!(identities.has_administrators().await.unwrap());
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_older_release_cannot_join_sites_with_administrators() {
-    let TwoSites { east, west, .. } = TwoSites::apart().await;
-    let token = east.exchange.token(NewSite::default()).await.unwrap();
-    let key = west.exchange.key().await.unwrap().public();
-    let member = membership::member(key, "west", &["west.example:1".to_owned()]).unwrap();
-    let inspect = async |guards_administrators| {
-        let join = Join {
-            secret: token::parse(&token).unwrap().secret,
-            member: Some(member.clone()),
-            guards_administrators,
-            ..Join::default()
-        };
-        let inspect = Inspect {
-            join: Some(Box::new(join)),
-            ..Inspect::default()
-        };
-        east.exchange.inspect(key, inspect).await
-    };
-    assert!(inspect(false).await.unwrap().guards_administrators);
-    add_administrators(&east).await.unwrap();
-    let refused = inspect(false).await.unwrap_err();
-    assert!(
-        format!("{refused:?}").contains("named administrators"),
-        "{refused:?}"
-    );
-    assert!(inspect(true).await.is_ok());
 }
 
 async fn promote(site: &TestSite) -> Result<(), IamError> {

@@ -3,11 +3,10 @@
 use bytes::Bytes;
 use cairn_api::sites::{Bandwidth, Joining, NewSite, State};
 use cairn_fakes::keyspace::bucket::BucketSettingKey;
-use cairn_fakes::keyspace::cluster::{ClusterKey, CountersKey};
+use cairn_fakes::keyspace::cluster::CountersKey;
 use cairn_fakes::keyspace::round::{HoldsKey, InboxKey, KeptKey, OwedKey, QueueKey, QueuedKey};
 use cairn_fakes::keyspace::site::ProgressKey;
 use cairn_fakes::keyspace::user::{AccountKey, RecordKey, UserKey};
-use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_ROUNDS};
 use cairn_model::limits;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
@@ -433,44 +432,4 @@ async fn a_lost_peer_leaves_neither_waiting_rows_nor_held_chunks() {
     }
     assert_eq!(west.metadata.rows::<InboxKey>(), []);
     assert_eq!(west.get("small").await, None);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_site_without_an_inbox_exchanges_rows_and_takes_revocations_at_once() {
-    let sites = TwoSites::apart().await;
-    let TwoSites {
-        east,
-        west,
-        network,
-    } = &sites;
-    west.metadata
-        .change_row(&ClusterKey, |row| row.level = LEVEL_OF_ROUNDS - 1);
-    east.metadata.add_user("eve", "eve", "evesecret", false);
-    east.put("first", body(1)).await;
-    let views = &west.gateway.service.path.views;
-    let before = views.get().await.unwrap();
-    views.newer_than(Some(&before)).await.unwrap();
-    sites.join().await;
-    west.put("back", body(2)).await;
-    pass(5).await;
-    assert_eq!(west.get("first").await, Some(body(1)));
-    assert_eq!(east.get("back").await, Some(body(2)));
-    network.set(NetworkState::WithoutChunks);
-    east.put("second", body(3)).await;
-    for number in 0..100 {
-        east.put(&format!("small-{number}"), "text").await;
-    }
-    east.metadata.run(Command::RemoveUser(RemoveUser {
-        access_key: "eve".to_owned(),
-        origin: None,
-    }));
-    pass(10).await;
-    assert_eq!(west.metadata.row(&UserKey("eve".to_owned())), None);
-    assert_eq!(west.metadata.rows::<InboxKey>(), []);
-    west.metadata
-        .change_row(&ClusterKey, |row| row.level = FEATURE_LEVEL);
-    network.set(NetworkState::Up);
-    pass(90).await;
-    assert_eq!(west.get("second").await, Some(body(3)));
-    assert_eq!(east.peer().await.pending_changes, Some(0));
 }

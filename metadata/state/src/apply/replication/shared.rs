@@ -5,9 +5,7 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_model::limits;
 use cairn_sites::settings::{LOCAL_REPLICATION, SHARED_REPLICATION, replication_rules, stricter};
-use cairn_wire::metadata::{
-    Bucket, BucketSetting, Destination, Origin, Refusal, Reply, SharedBucket,
-};
+use cairn_wire::metadata::{Bucket, BucketSetting, Destination, Origin, Refusal, Reply};
 
 use crate::apply::sites::progress;
 use crate::apply::{Context, Stop, Transaction, refuse, settings};
@@ -27,12 +25,6 @@ pub(super) fn are_involved(
 ) -> Result<bool, Stop> {
     Ok(context.cluster()?.has_level(LEVEL_OF_FAILOVER)
         && (kind == SHARED_REPLICATION || stored(txn, bucket, SHARED_REPLICATION)?.is_some()))
-}
-
-/// Whether a row for another site has shared rules. An older release would deny all access to the bucket.
-pub(crate) fn are_in(bucket: &SharedBucket) -> bool {
-    let mut settings = bucket.settings.iter();
-    settings.any(|one| one.kind == SHARED_REPLICATION && !one.document.is_empty())
 }
 
 /// Replaces or deletes the rules that apply at this site.

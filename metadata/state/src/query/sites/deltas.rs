@@ -4,10 +4,6 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use cairn_model::format_version::{
-    LEVEL_OF_BUCKET_SHARING, LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_FAILOVER, LEVEL_OF_SITE_ROUTES,
-    LEVEL_OF_SITES, LEVEL_OF_UNITED_STORES,
-};
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_sites::{Member, Plan, Progress, Request, Row as _, Stamp, Vector};
@@ -16,7 +12,7 @@ use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
 use cairn_wire::metadata::{
     ComparedPage, DeltaAnswer, Encryption, EncryptionMode, GetDelta, SharedAnnotation, SharedRow,
-    SharedVersion, SiteDelta, SiteHead, Stamps,
+    SharedVersion, SiteDelta, SiteHead,
 };
 use prost::Message as _;
 
@@ -25,12 +21,11 @@ use super::{annotations, held_rows};
 use crate::apply::sites::account_row::SharedAccountRow;
 use crate::apply::sites::bucket_snapshots::{self, BucketSnapshotName};
 use crate::apply::sites::progress::Exchange;
-use crate::apply::sites::versioning::VERSIONING;
 use crate::apply::sites::{
     self, buckets, encoding, kms_keys, local_buckets, null_versions, owed, uniting, version_row,
     versions,
 };
-use crate::apply::{Stop, Transaction, malformed, replication};
+use crate::apply::{Stop, Transaction, malformed};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::ChangeKey;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
@@ -77,18 +72,15 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
     let (head, plan) = progress
         .plan(&request)
         .or_else(|refusal| malformed(&refusal.to_string()))?;
-    let level = txn.cluster()?.map(|cluster| cluster.level);
-    let mut head = SiteHead {
+    let head = SiteHead {
         member: head.from.0,
         vector: encoding::vector_bytes(&head.vector),
         horizon: encoding::vector_bytes(&head.horizon),
         basis: encoding::vector_bytes(&head.basis),
         positions: encoding::vector_bytes(&progress.positions),
-        level: LEVEL_OF_SITES,
-        sender_level: level
-            .filter(|level| *level >= LEVEL_OF_BUCKET_SNAPSHOTS)
-            .unwrap_or_default(),
+        sender_level: txn.cluster()?.map_or(0, |cluster| cluster.level),
         unsettled: unsettled(&exchange, request.from),
+        ..SiteHead::default()
     };
     let room = limits::SITE_DELTA_LEN - EXTENT_LEN_MAX - head.encoded_len();
     if let Some(asked) = &query.annotations {
@@ -118,11 +110,6 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
         Plan::Log(after) => delta.add_changes(after, limit)?,
         Plan::Compare => delta.add_page(&query.cursor, limit)?,
     };
-    head.level = delta
-        .rows
-        .iter()
-        .map(needed_level)
-        .fold(head.level, u32::max);
     Ok(SiteDelta {
         head: Some(head),
         rows: delta.rows,
@@ -208,25 +195,6 @@ fn with_annotations(
     let row = Some(Row::Version(Box::new(version)));
     rows.insert(0, SharedRow { row });
     Ok(rows)
-}
-
-/// The feature level that a receiver needs for a row.
-fn needed_level(row: &SharedRow) -> u32 {
-    let is_new = |stamps: &Stamps| !stamps.replaced.is_empty() || !stamps.shared.is_empty();
-    match &row.row {
-        Some(Row::Member(member)) if member.addresses.is_empty() => LEVEL_OF_SITE_ROUTES,
-        Some(Row::BucketSnapshot(row)) if !row.shared.is_empty() => LEVEL_OF_UNITED_STORES,
-        Some(Row::BucketSnapshot(_)) => LEVEL_OF_BUCKET_SNAPSHOTS,
-        Some(Row::LocalBucket(_)) => LEVEL_OF_BUCKET_SHARING,
-        Some(Row::Bucket(bucket)) if bucket.settings.iter().any(|one| one.kind == VERSIONING) => {
-            LEVEL_OF_BUCKET_SHARING
-        }
-        Some(Row::Version(version)) if version.stamps.as_ref().is_some_and(is_new) => {
-            LEVEL_OF_BUCKET_SHARING
-        }
-        Some(Row::Bucket(bucket)) if replication::shared::are_in(bucket) => LEVEL_OF_FAILOVER,
-        _ => LEVEL_OF_SITES,
-    }
 }
 
 /// The rows of a delta.

@@ -87,6 +87,4 @@ fn rules_are_shared_only_when_all_sites_can_read_them() {
     all[1].upgrade();
     converge(&mut all);
     assert_eq!(share(&mut all[0]), Refusal::None);
-    let head = all[1].ask(&all[0], 5).delta.unwrap().head.unwrap();
-    assert_eq!(head.level, LEVEL_OF_FAILOVER);
 }
