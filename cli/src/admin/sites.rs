@@ -152,12 +152,9 @@ fn defaults(client: &Client, versioning: Option<bool>, local: Option<bool>) -> R
     } else {
         client.fetch("/v1/sites")?
     };
-    let new = report.new_buckets.ok_or_else(|| {
-        Fatal::new(
-            "defaults",
-            "this cluster is not a site, or runs an older release",
-        )
-    })?;
+    let new = report
+        .new_buckets
+        .ok_or_else(|| Fatal::new("defaults", "this cluster is not a site"))?;
     console::report(&new, |new| {
         console::columns(&["versioning", "local"]);
         let switches = [new.versioning, new.local].map(|is_on| if is_on { "on" } else { "off" });
@@ -359,13 +356,13 @@ fn options(client: &Client, args: SiteOptionsArgs) -> Result<(), Fatal> {
         ConflictPolicy::LastWriter => Policy::LastWriter,
         ConflictPolicy::Manual => Policy::Manual,
     });
-    let options: BucketOptions = match (args.ordered, conflicts, args.prefer) {
-        (None, None, None) => client.fetch(&path)?,
-        (ordered, conflicts, preferred_site) => client.submit(
+    let options: BucketOptions = match (conflicts, args.prefer) {
+        (None, None) => client.fetch(&path)?,
+        (conflicts, preferred_site) => client.submit(
             "PUT",
             &path,
             &OptionsChange {
-                ordered,
+                ordered: None,
                 conflicts,
                 preferred_site,
             },

@@ -158,9 +158,6 @@ pub(crate) struct SiteOptionsArgs {
     /// Bucket name
     #[arg(value_parser = setting::word())]
     pub(crate) bucket: String,
-    /// Accepted for older scripts. Every bucket keeps the order of each site's changes
-    #[arg(long, value_name = "on|off", value_parser = Setting(typed::switch))]
-    pub(crate) ordered: Option<bool>,
     /// Conflict resolution policy
     #[arg(long, value_name = "POLICY", ignore_case = true)]
     pub(crate) conflicts: Option<ConflictPolicy>,

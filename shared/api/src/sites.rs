@@ -147,7 +147,7 @@ pub struct PeerReport {
     pub waiting_versions: u64,
     /// Their length.
     pub waiting_bytes: u64,
-    /// What this site lacks of it. Older releases do not tell that.
+    /// What this site lacks of it.
     #[serde(default)]
     pub missing: Option<MissingChanges>,
     /// The deleted and overwritten versions that this site keeps until the peer has fetched them.
@@ -170,7 +170,7 @@ pub struct PeerReport {
     /// Whether accounts, their records or access keys differ, apart from changes on their way.
     #[serde(default)]
     pub accounts_differ: bool,
-    /// The chunks that it could not read at the last contact, unless its release does not tell that.
+    /// The chunks that it could not read at the last contact, if it could tell.
     #[serde(default)]
     pub unreadable_chunks: Option<u64>,
     /// The unreadable chunks of this site that were replaced by its copies.
@@ -474,7 +474,7 @@ pub struct Comparison {
     /// The same for the other site.
     #[serde(default)]
     pub unavailable_there: bool,
-    /// In the last part: whether both sites have named the damage that they know of. Older releases do not.
+    /// In the last part: whether both sites have named the damage that they know of.
     #[serde(default)]
     pub covers_data: bool,
     /// Where the comparison goes on, or null at its end.
@@ -538,7 +538,7 @@ pub struct BucketOptions {
 #[serde(default, deny_unknown_fields)]
 #[schema(as = SiteOptionsChange)]
 pub struct OptionsChange {
-    /// Accepted for older clients. Every bucket is ordered.
+    /// Ignored, because every bucket is ordered. The command line of 0.5.0 sends it.
     pub ordered: Option<bool>,
     /// Who decides conflicts.
     pub conflicts: Option<Policy>,

@@ -38,8 +38,6 @@ fn a_bucket_without_versioning_keeps_only_the_losers_of_conflicts() {
     must(pair.here(), &Call::new("PUT", BUCKET));
     write(pair.here(), "older", "before");
     join_with(&pair, &[]);
-    // Every bucket keeps the order of its changes, and scripts may still ask for that.
-    must_run(&mut pair.east.site(&["options", BUCKET, "--ordered", "on"]));
     assert!(
         must_fail(&mut pair.east.site(&["options", BUCKET, "--prefer", "east"]))
             .contains("versioning")
