@@ -1,22 +1,22 @@
 //! Service accounts, keys that expire, named administrators, a claim mapping and a counted upload: the data of feature level 23.
 //!
-//! `level-23/organisations.tar.gz` has the directory that [`service_accounts_of_a_release_gain_nothing_by_the_upgrade`] leaves,
-//! so it also has the service accounts of release 0.2.0. With an absolute path in `CAIRN_ARCHIVE`, the test packs it into this
-//! file.
+//! `def471f2/service-accounts.tar.gz` is a directory of release 0.2.0, which gave each service account a copy of its user's
+//! policies. The user `anna` could read `copied` and `denied` when the [service accounts](COPIES) were created. Afterwards she got
+//! `later`, her home and `IAMFullAccess`, and a bucket policy denied her `denied`, allowed her `granted`, and allowed `named` to
+//! the service account `plain`.
+//!
+//! `level-23/organisations.tar.gz` has the directory that [`service_accounts_of_a_release_gain_nothing_by_the_upgrade`] leaves.
+//! With an absolute path in `CAIRN_ARCHIVE`, the test packs it into this file.
 
 use cairn_compat_suite::{Call, Client};
-use cairn_model::format_version::FEATURE_LEVEL;
-use cairn_tests::binary;
-use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::sites::{SitePair, iam};
 use serde_json::{Value, json};
 
 use crate::growth::archive_if_asked;
-use crate::replication::{new_directory, one_directory};
+use crate::replication::one_directory;
 use crate::versions::{as_released, send};
 use crate::{clock, release};
 
-const USERS: &str = "arn:aws:iam::000000000001:user";
 const OBJECTS: [&str; 6] = ["copied", "denied", "granted", "home/anna", "later", "named"];
 /// The service accounts of the release, each with what it may do after the upgrade.
 const COPIES: [(&str, &str); 5] = [
@@ -40,18 +40,18 @@ fn policy(statements: &[Value]) -> Value {
     json!({ "Version": "2012-10-17", "Statement": statements })
 }
 
-pub(crate) fn reading(objects: &[&str]) -> String {
+fn reading(objects: &[&str]) -> String {
     policy(&[statement("Allow", objects)]).to_string()
 }
 
 /// Carries out an operation of IAM in the account `root`.
-pub(crate) fn manage(root: &Client, operation: &str, parameters: &Value) {
+fn manage(root: &Client, operation: &str, parameters: &Value) {
     let call = Call::new("POST", &format!("v1/accounts/root/{operation}"));
     send(root, &call.body(parameters.to_string()), 200);
 }
 
 /// Returns parameters with an access key, whose secret key follows from it.
-pub(crate) fn with_key(key: &str, mut parameters: Value) -> Value {
+fn with_key(key: &str, mut parameters: Value) -> Value {
     if let Some(members) = parameters.as_object_mut() {
         members.insert("AccessKeyId".to_owned(), key.into());
         members.insert("SecretAccessKey".to_owned(), format!("{key}-secret").into());
@@ -59,11 +59,11 @@ pub(crate) fn with_key(key: &str, mut parameters: Value) -> Value {
     parameters
 }
 
-pub(crate) fn as_key(root: &Client, key: &str) -> Client {
+fn as_key(root: &Client, key: &str) -> Client {
     root.with_credentials(key, &format!("{key}-secret"))
 }
 
-pub(crate) fn add_user(root: &Client, name: &str, path: &str, objects: &[&str]) {
+fn add_user(root: &Client, name: &str, path: &str, objects: &[&str]) {
     manage(
         root,
         "CreateUser",
@@ -113,54 +113,6 @@ fn rights(root: &Client, key: &str) -> Vec<&'static str> {
     all.filter(|(_, call)| is_allowed(call))
         .map(|(name, _)| name)
         .collect()
-}
-
-/// Creates service accounts whose user gains and loses permissions afterwards, in ways that the release did not pass on.
-fn write_copies(root: &Client) {
-    make_bucket(root, "files");
-    for object in OBJECTS {
-        must_put(root, &format!("files/{object}"), b"text");
-    }
-    add_user(root, "anna", "/", &["copied", "denied"]);
-    add_user(
-        root,
-        "imported",
-        "/access-keys/anna/",
-        &["copied", "denied"],
-    );
-    let own = policy(&[statement("Allow", &["denied", "later"])]);
-    add_service_account(root, "plain", json!({ "targetUser": "anna" }));
-    add_service_account(
-        root,
-        "limited",
-        json!({ "targetUser": "anna", "policy": own }),
-    );
-    add_service_account(
-        root,
-        "ending",
-        json!({ "targetUser": "anna", "expiration": FAR }),
-    );
-    add_service_account(root, "ofroot", json!({}));
-    put_policy(root, "anna", "later", &["later", "home/${aws:username}"]);
-    let all = json!({ "UserName": "anna", "PolicyArn": "arn:aws:iam::aws:policy/IAMFullAccess" });
-    manage(root, "AttachUserPolicy", &all);
-    let about = |effect: &str, object: &str, user: &str| {
-        let mut statement = statement(effect, &[object]);
-        if let Some(members) = statement.as_object_mut() {
-            members.insert(
-                "Principal".to_owned(),
-                json!({ "AWS": format!("{USERS}/{user}") }),
-            );
-        }
-        statement
-    };
-    let policy = policy(&[
-        about("Deny", "denied", "anna"),
-        about("Allow", "granted", "anna"),
-        about("Allow", "named", "access-keys/anna/plain"),
-    ]);
-    let put = Call::new("PUT", "files").query("policy", "");
-    send(root, &put.body(policy.to_string()), 204);
 }
 
 fn write_new_records(root: &Client) {
@@ -222,28 +174,16 @@ fn must_be_there(root: &Client) {
 }
 
 #[test]
-#[ignore = "long: needs a release, and makes the archive; stored_service_accounts_keep_their_permissions checks the rule"]
+#[ignore = "long: makes the archive; stored_service_accounts_keep_their_permissions checks the rule"]
 fn service_accounts_of_a_release_gain_nothing_by_the_upgrade() {
-    let Some(released) = binary::released() else {
-        return;
-    };
-    let mut site = new_directory();
-    site.program = Some(released);
+    let site = one_directory();
+    release::unpack("../def471f2/service-accounts.tar.gz", site.home());
     let server = site.start();
     let root = as_released(&server);
-    write_copies(&root);
-    let before = COPIES.map(|(key, _)| rights(&root, key));
-    server.stop();
-
-    site.program = None;
-    let server = site.start();
-    let root = as_released(&server);
-    for ((key, _), before) in COPIES.iter().zip(before) {
-        let after = rights(&root, key);
-        let is_within = after.iter().all(|right| before.contains(right));
-        assert!(is_within, "{key}: {before:?}, then {after:?}");
+    for (key, expected) in COPIES {
+        assert_eq!(rights(&root, key).join(" "), expected, "{key}");
     }
-    SitePair::wait_for(&root, "v1/cluster", "/feature_level", &json!(FEATURE_LEVEL));
+    clock::accept(&root);
     write_new_records(&root);
     must_be_there(&root);
     server.stop();

@@ -3,12 +3,15 @@
 //!
 //! `level-13/east.tar.gz` and `west.tar.gz` are the directories that [`new_sites_merge_without_granting_access`] leaves. With
 //! an absolute path of a folder in `CAIRN_ARCHIVE`, the test packs them into it.
+//!
+//! `e6f3ea21/conflicts-east.tar.gz` and `conflicts-west.tar.gz` are sites of release 0.1.0, which knew no rounds. They have
+//! merged the cases of [`MENDED`]. Those of [`WAITING`], and the object `photos/last` of `west`, wait behind a cut line.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use cairn_compat_suite::Call;
-use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_SAFE_MERGES};
+use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_tests::binary;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
@@ -29,7 +32,7 @@ const STORED: [&str; 6] = [
     "recreated-public",
     "locked-once",
 ];
-/// The cases that a release merges wrongly, and that an upgrade mends.
+/// The cases that release 0.1.0 merges wrongly, and that an upgrade mends.
 const MENDED: [&str; 3] = ["two-keys", "namesakes", "group-deleted"];
 /// The cases that end well only if an upgraded site merges them first.
 const WAITING: [&str; 5] = [
@@ -130,9 +133,9 @@ fn new_sites_merge_without_granting_access() {
 }
 
 /// Unpacks a site, and replaces its addresses before it calls any. The stored ports may belong to other processes now.
-fn stored(name: &str, lines: &Lines) -> Site {
+fn stored(archive: &str, lines: &Lines) -> Site {
     let site = one_directory();
-    release::unpack(&format!("../level-13/{name}.tar.gz"), site.home());
+    release::unpack(&format!("../{archive}.tar.gz"), site.home());
     let server = site.start();
     for (name, line) in [("east", &lines.east), ("west", &lines.west)] {
         let addresses = json!({"addresses": [line.address]}).to_string();
@@ -146,8 +149,8 @@ fn stored(name: &str, lines: &Lines) -> Site {
 #[test]
 fn stored_sites_merge_the_conflicts_that_have_waited() {
     let lines = Lines::start();
-    let mut east_site = stored("east", &lines);
-    let mut west_site = stored("west", &lines);
+    let mut east_site = stored("level-13/east", &lines);
+    let mut west_site = stored("level-13/west", &lines);
     // A merge with the old time of the store would be too old to be reported.
     lines.set_cut(true);
     lines.attach(&mut east_site, &mut west_site);
@@ -162,6 +165,29 @@ fn stored_sites_merge_the_conflicts_that_have_waited() {
     pair.assert_equal();
     digests_and_leases::check_receipts(&pair, west_site.home());
     digests_and_leases::check_lease(&pair.east);
+    east.stop();
+    west.stop();
+}
+
+#[test]
+#[ignore = "long: waits for lines that were cut; stored_sites_merge_the_conflicts_that_have_waited checks the rules"]
+fn stored_sites_of_the_first_release_mend_their_merges() {
+    let lines = Lines::start();
+    let mut east_site = stored("e6f3ea21/conflicts-east", &lines);
+    let mut west_site = stored("e6f3ea21/conflicts-west", &lines);
+    lines.set_cut(true);
+    lines.attach(&mut east_site, &mut west_site);
+    let east = east_site.start();
+    let west = west_site.start();
+    let pair = pair_of(&east, &west);
+    pair.both().iter().for_each(clock::accept);
+    lines.mend(&pair);
+    let merged = DisputeSet::of("merged", &MENDED);
+    pair.check(&merged);
+    pair.check(&DisputeSet::of("waiting", &WAITING));
+    SitePair::must(&pair.east, Call::new("HEAD", "photos/last"));
+    pair.assert_equal();
+    pair.revoke_keys(&merged);
     east.stop();
     west.stop();
 }
@@ -198,10 +224,6 @@ fn released_sites_with_conflicts_are_upgraded_one_after_the_other() {
     let merged = DisputeSet::of("merged", &MENDED);
     lines.cut_and_diverge(&pair, &merged);
     lines.mend(&pair);
-    let level = SitePair::field(&pair.east, Call::new("GET", "v1/cluster"), "/feature_level");
-    if level.as_u64() < Some(LEVEL_OF_SAFE_MERGES.into()) {
-        assert!(pair.violation(&merged).is_some(), "nothing needs mending");
-    }
     let waiting = DisputeSet::of("waiting", &WAITING);
     lines.cut_and_diverge(&pair, &waiting);
     must_put(&pair.west, "photos/last", b"last");
@@ -222,8 +244,7 @@ fn released_sites_with_conflicts_are_upgraded_one_after_the_other() {
     must_put(&pair.east, "photos/east", &[b'e'; 9_000]);
     must_put(&pair.west, "photos/west", &[b'w'; 9_000]);
     lines.mend(&pair);
-    // 0.1.0 can still list a revoked key as active.
-    pair.check_access(&waiting);
+    pair.check(&waiting);
     pair.assert_equal();
     let mixed = DisputeSet::of("mixed", &WAITING);
     lines.cut_and_diverge(&pair, &mixed);

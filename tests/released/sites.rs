@@ -6,7 +6,7 @@
 //! processes now.
 
 mod account_numbers;
-mod keys;
+mod floor;
 mod membership;
 mod rounds;
 mod sharing;

@@ -1,29 +1,19 @@
 //! Releases below feature level 19 give the first account of every bootstrap file the same number.
+//!
+//! `e6f3ea21/account-east.tar.gz` and `account-west.tar.gz` are stores of release 0.1.0. Each has such an account, whose ID and
+//! access key are the name of the store, with a bucket of that name and the object `key`.
 
 use cairn_compat_suite::xml;
-use cairn_model::format_version::FEATURE_LEVEL;
-use cairn_tests::sites::{SitePair, iam};
-use cairn_tests::{binary, skip};
+use cairn_tests::sites::iam;
 
 use super::*;
 
 const SECRET: &str = "a-secret-key";
 const SMALL_NUMBER: &str = "000000000002";
 
-/// Lets a release create a store with an account and a bucket of this name.
-fn old_store(released: &Path, name: &str) -> Site {
-    let mut site = new_directory();
-    let file = site.home().join("users.toml");
-    let text = format!("[[user]]\nid = '{name}'\naccess_key = '{name}'\nsecret_key = '{SECRET}'");
-    std::fs::write(&file, text).expect("the file is written");
-    site.arguments = vec![format!("--bootstrap={}", file.display())];
-    site.program = Some(released.to_owned());
-    let server = site.start();
-    let owner = server.client.with_credentials(name, SECRET);
-    make_bucket(&owner, name);
-    must_put(&owner, &format!("{name}/key"), name.as_bytes());
-    server.stop();
-    site.program = None;
+fn old_store(name: &str) -> Site {
+    let site = one_directory();
+    release::unpack(&format!("../e6f3ea21/account-{name}.tar.gz"), site.home());
     site
 }
 
@@ -63,28 +53,16 @@ fn denied_read(site: &Client, assume: Call) -> Call {
 }
 
 #[test]
-#[ignore = "long: needs the oldest release; join_check::tests, apply::tests::sites::accounts and sts::tests::roles check the rules"]
+#[ignore = "long: waits for a join with new numbers; join_check::tests, apply::tests::sites::accounts and sts::tests::roles check the rules"]
 fn accounts_that_had_one_number_stay_apart_and_so_do_their_sessions() {
-    let Some(released) = binary::released() else {
-        return;
-    };
-    let mut sites = NAMES.map(|name| old_store(&released, name));
+    let mut sites = NAMES.map(old_store);
     let [first, second] = sites.each_mut().map(listen);
     let servers = sites.each_ref().map(Site::start);
     let clients = servers.each_ref().map(as_released);
     let [east, west] = &clients;
     let owner = west.with_credentials("west", SECRET);
-    if !get(&owner, "v1/caller").contains(SMALL_NUMBER) {
-        return skip::machine("the released build draws the numbers of all accounts");
-    }
-    for client in &clients {
-        SitePair::wait_for(
-            client,
-            "v1/cluster",
-            "/feature_level",
-            &json!(FEATURE_LEVEL),
-        );
-    }
+    assert!(get(&owner, "v1/caller").contains(SMALL_NUMBER));
+    clients.iter().for_each(clock::accept);
     let assume = create_role(&owner);
     let session = send(west, &assume, 200).text();
     let denied = denied_read(west, assume);

@@ -111,7 +111,7 @@ impl DisputeSet {
     }
 
     /// Checks only who can read what, and not what IAM lists.
-    pub async fn check_access(&self, sites: &[impl SiteClient]) -> Result<(), String> {
+    async fn check_access(&self, sites: &[impl SiteClient]) -> Result<(), String> {
         let mut broken = Vec::new();
         for (place, site) in sites.iter().enumerate() {
             for dispute in &self.disputes {

@@ -111,23 +111,10 @@ impl SitePair {
         block_on(disputes.diverge(&self.both(), CLOCKS_APART)).expect("each site works alone");
     }
 
-    /// Returns the promises that are broken at the moment.
-    #[must_use]
-    pub fn violation(&self, disputes: &DisputeSet) -> Option<String> {
-        block_on(disputes.check(&self.both())).err()
-    }
-
     /// Waits for the right outcome. Caches and the renaming of namesakes take some seconds.
     pub fn check(&self, disputes: &DisputeSet) {
         eventually("no merge has granted access", HANG_LIMIT, || {
             block_on(disputes.check(&self.both()))
-        });
-    }
-
-    /// Like [`SitePair::check`], without what IAM lists.
-    pub fn check_access(&self, disputes: &DisputeSet) {
-        eventually("no merge has granted access", HANG_LIMIT, || {
-            block_on(disputes.check_access(&self.both()))
         });
     }
 
