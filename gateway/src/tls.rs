@@ -19,7 +19,6 @@ use std::net::IpAddr;
 use std::sync::{Arc, RwLock};
 
 use cairn_digest::Sha256;
-use cairn_host::certificate_formats;
 use cairn_world::{read_lock, write_lock};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::{self, PemObject as _};
@@ -211,17 +210,16 @@ impl Current {
             .collect::<Result<Vec<_>, _>>()
             .map_err(|error| unreadable(damage(&error)))?;
         let own = chain.first();
-        let own =
-            own.ok_or_else(|| unreadable(certificate_formats::instead_of_certificate(file)))?;
+        let own = own.ok_or_else(|| {
+            unreadable("the file contains no certificate: it needs a block BEGIN CERTIFICATE, not a key, a request (CSR) or PKCS#7")
+        })?;
         if x509::is_version_1(own) {
             return Err(unreadable(
                 "it has X.509 version 1, which cannot name hosts: issue it again as version 3, with the extension subjectAltName",
             ));
         }
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| {
-            let why = certificate_formats::instead_of_key(key).unwrap_or_else(|| damage(&error));
-            TlsError::Key(why.to_owned())
-        })?;
+        let key = PrivateKeyDer::from_pem_slice(key)
+            .map_err(|error| TlsError::Key(damage(&error).to_owned()))?;
         let damaged = || TlsError::Pair("the certificate is damaged, or is not X.509".to_owned());
         let validity = x509::validity(own).ok_or_else(damaged)?;
         check_pair(&chain, &key)?;
@@ -240,12 +238,14 @@ impl Current {
 /// Describes an error without the text of the file, which may be part of a key.
 fn damage(error: &pem::Error) -> &'static str {
     match error {
-        pem::Error::NoItemsFound => "the file contains no unencrypted PKCS#8, SEC1 or PKCS#1 key",
+        pem::Error::NoItemsFound => {
+            "the file contains no unencrypted PKCS#8, SEC1 or PKCS#1 key: remove a passphrase with `openssl pkey -in FILE -out key.pem`"
+        }
         pem::Error::MissingSectionEnd { .. } => "the file is truncated",
         pem::Error::IllegalSectionStart { .. } => {
             "the file is not PEM: -----BEGIN ...----- needs a line of its own"
         }
-        _ => "the file is not PEM",
+        _ => "the file is not PEM, or has a key with a passphrase",
     }
 }
 

@@ -270,7 +270,7 @@ fn kept(certificate: &Path) -> Result<Option<Vec<String>>, Fatal> {
     if !certificate.exists() {
         return Ok(None);
     }
-    let text = String::from_utf8_lossy(&text::pem(certificate)?).into_owned();
+    let text = text::read(certificate)?;
     let listed = text
         .lines()
         .next()

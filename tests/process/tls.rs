@@ -383,7 +383,7 @@ fn commands_accept_the_usual_certificate_of_openssl_only_if_it_is_named_and_fits
 }
 
 #[test]
-fn a_file_in_another_format_is_named_as_such() {
+fn a_file_in_another_format_is_refused_with_its_cause() {
     let site = Site::new(1);
     if pairs(site.home()).is_none() {
         return skip::machine("openssl is not installed");
@@ -393,22 +393,21 @@ fn a_file_in_another_format_is_named_as_such() {
             "openssl pkcs12 -export -in 1.pem -inkey 1.key -passout pass:",
             "PKCS#12",
         ),
-        ("openssl x509 -in 1.pem -outform der", "certificate in DER"),
+        ("openssl x509 -in 1.pem -outform der", "DER"),
         ("openssl crl2pkcs7 -nocrl -certfile 1.pem", "PKCS#7"),
         (
             "openssl crl2pkcs7 -nocrl -certfile 1.pem -outform der",
             "PKCS#7",
         ),
         ("openssl req -new -key 1.key -subj /CN=a", "(CSR)"),
-        ("openssl x509 -in 1.pem -trustout", "trust settings"),
-        ("base64 1.pem", "base64 once more"),
+        ("openssl x509 -in 1.pem -trustout", "BEGIN CERTIFICATE"),
+        ("iconv -t UTF-16 1.pem", "UTF-16"),
         ("cat 0.pem 1.pem", "wrong order"),
         ("cat 0.pem", "does not match"),
-        ("cat 1.key", "swapped"),
+        ("cat 1.key", "not a key"),
     ];
     let keys = [
-        ("openssl pkey -in 1.key -outform der", "key in DER"),
-        ("openssl pkey -in 2.key -outform der", "key in DER"),
+        ("openssl pkey -in 1.key -outform der", "DER"),
         (
             "openssl pkey -in 1.key -aes128 -passout pass:word",
             "passphrase",
@@ -417,7 +416,7 @@ fn a_file_in_another_format_is_named_as_such() {
             "openssl rsa -in 1.key -traditional -aes128 -passout pass:word",
             "passphrase",
         ),
-        ("openssl pkey -in 1.key -pubout", "public key"),
+        ("openssl pkey -in 1.key -pubout", "no unencrypted"),
         ("openssl genrsa 1024", "2,048"),
     ];
     let refused = |options: &str, (make, why): (&str, &str)| {

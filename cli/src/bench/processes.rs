@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use crate::Fatal;
+use cairn_world::real::proc_files;
 
-/// The unit in which the kernel reports processor time: a hundredth of a second (`USER_HZ`, proc(5)).
-const TICK: Duration = Duration::from_millis(10);
+use crate::Fatal;
 
 /// Processor time and memory of several processes together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,7 +24,7 @@ pub(super) fn usage(pids: &[u32]) -> Result<Usage, Fatal> {
         let stat = read("stat").map_err(|_| missing())?;
         let status = read("status").map_err(|_| missing())?;
         all.cpu += cpu(&stat).ok_or_else(missing)?;
-        all.peak += peak(&status).ok_or_else(missing)?;
+        all.peak += proc_files::size(&status, "VmHWM").ok_or_else(missing)?;
     }
     Ok(all)
 }
@@ -36,36 +35,13 @@ pub(super) fn own_cpu() -> Duration {
     cpu(&stat).unwrap_or_default()
 }
 
-/// Parses fields 14 and 15 of `/proc/PID/stat`. The process name before them can contain any character, so parsing
-/// starts after the last `)`.
 fn cpu(stat: &str) -> Option<Duration> {
-    let (_, after) = stat.rsplit_once(')')?;
-    let mut fields = after.split_whitespace().skip(11);
-    let mut ticks = || fields.next()?.parse::<u32>().ok();
-    Some(TICK * ticks()?.checked_add(ticks()?)?)
-}
-
-/// Parses `VmHWM` of `/proc/PID/status`.
-fn peak(status: &str) -> Option<u64> {
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:"))?;
-    let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kib << 10)
+    proc_files::cpu_times(stat).map(|(user, system)| user + system)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_format_of_proc_is_read() {
-        let stat = "7 (a) b ) c) S 1 7 7 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 1 0 9 1 1";
-        assert_eq!(cpu(stat), Some(Duration::from_secs(3)));
-        assert_eq!(cpu("7 (a"), None);
-        assert_eq!(peak("Name:\ta\nVmHWM:\t   2048 kB\n"), Some(2 << 20));
-        assert_eq!(peak("Name:\ta\n"), None);
-    }
 
     #[test]
     fn a_process_has_a_cost_and_no_process_has_none() {

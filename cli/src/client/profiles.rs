@@ -45,23 +45,20 @@ pub(super) fn with_home(path: &str) -> PathBuf {
 /// Reads the file that `variable` names, or the file `name` in `~/.aws`. `title` gives each section its full title.
 fn read_file(variable: &str, name: &str, title: fn(&str) -> String) -> Result<Sections, Fatal> {
     let path = with_home(&text::setting(variable)?.unwrap_or_else(|| format!("~/.aws/{name}")));
-    let mut sections = Sections::new();
     // Docker creates a directory in the place of a mounted file that does not exist.
     if !path.exists() || path.is_dir() {
-        return Ok(sections);
+        return Ok(Sections::new());
     }
     let parsed = ini::parse(&text::read(&path)?).map_err(|line| {
-        let why = format!("line {line} is neither a [section] nor NAME = VALUE in one");
+        let why = format!(
+            "line {line} repeats a name, or is neither a [section] nor NAME = VALUE in one"
+        );
         Fatal::new(path.display(), why)
     })?;
-    for (written, settings) in parsed {
-        let section = sections.entry(title(&written)).or_default();
-        if settings.contains_key(ACCESS_KEY) {
-            section.retain(|name, _| !SESSION_TOKENS.contains(&name.as_str()));
-        }
-        section.extend(settings);
-    }
-    Ok(sections)
+    let sections = parsed.into_iter();
+    Ok(sections
+        .map(|(written, settings)| (title(&written), settings))
+        .collect())
 }
 
 fn profile_title(name: &str) -> String {

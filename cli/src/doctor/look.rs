@@ -8,7 +8,7 @@ use cairn_dirs::data_dirs::{self, StoreIn};
 use cairn_dirs::{file_permissions, file_system};
 use cairn_host::machine_memory;
 use cairn_rpc::sockets;
-use cairn_world::real::{RealClock, RealDisk};
+use cairn_world::real::{RealClock, RealDisk, proc_files};
 use cairn_world::{Access, AlignedBuf, Clock as _, Disk as _, OpenMode};
 
 use super::facts::{Clock, Directory, Facts, Port, Probed, Store};
@@ -39,7 +39,7 @@ pub(super) fn look(args: &DoctorArgs) -> Result<Facts, Fatal> {
         store: store(&args.dirs),
         open_files: open_files(),
         memory: (
-            meminfo(&read("/proc/meminfo")),
+            proc_files::size(&read("/proc/meminfo"), "MemAvailable"),
             machine_memory::group_limit(),
         ),
         udp_buffers: (
@@ -62,14 +62,6 @@ fn read(path: &str) -> String {
 /// Parses the first word as a number.
 fn number(text: &str) -> Option<u64> {
     text.split_whitespace().next()?.parse().ok()
-}
-
-/// The available memory in `/proc/meminfo`, in bytes.
-fn meminfo(text: &str) -> Option<u64> {
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("MemAvailable:"))?;
-    Some(number(line)? << 10)
 }
 
 fn open_files() -> (Option<u64>, Option<u64>) {
@@ -257,11 +249,6 @@ mod tests {
         assert_eq!(number("212992\n"), Some(212_992));
         assert_eq!(number("max\n"), None, "a control group without a limit");
         assert_eq!(number(""), None);
-        assert_eq!(
-            meminfo("MemTotal:  10 kB\nMemAvailable:   2048 kB\n"),
-            Some(2 << 20)
-        );
-        assert_eq!(meminfo("MemTotal: 10 kB\n"), None);
     }
 
     #[test]

@@ -7,11 +7,11 @@ use cairn_boxed::boxed;
 use cairn_compression::decompress_range;
 use cairn_model::ChunkId;
 use cairn_model::frame_index::FrameIndex;
-use cairn_world::lock;
+use cairn_world::{WeightedCache, lock};
 use futures_util::future::try_join_all;
 use tokio::sync::OnceCell;
 
-use crate::cache::ReadCache;
+use crate::cache::read_cache;
 use crate::container::{ContainerReader, Part};
 use crate::context::Context;
 use crate::entry::Entry;
@@ -39,7 +39,7 @@ pub struct ChunkFinder {
     backup: Option<Backup>,
     known: Mutex<Arc<KnownFiles>>,
     /// Pages by their offsets, and trailers.
-    cache: Mutex<ReadCache<(String, Option<u32>), Bytes>>,
+    cache: WeightedCache<(String, Option<u32>), Bytes>,
 }
 
 /// Returns the content of a chunk if it has the right hash.
@@ -68,7 +68,7 @@ impl ChunkFinder {
             context,
             backup: None,
             known: Mutex::default(),
-            cache: Mutex::new(ReadCache::new()),
+            cache: read_cache(),
         }
     }
 
@@ -213,7 +213,7 @@ impl ChunkFinder {
     /// Reads a part of a file, or else its trailer.
     async fn cached(&self, kind: FileKind, file: FileId, part: Option<Part>) -> Read<Bytes> {
         let key = (file.name(kind), part.map(|part| part.offset));
-        if let Some(bytes) = lock(&self.cache).get(&key) {
+        if let Some(bytes) = self.cache.get(&key) {
             return Ok(Ok(bytes));
         }
         let reader = ContainerReader::new(&self.context, kind, file)?;
@@ -223,7 +223,8 @@ impl ChunkFinder {
         };
         if let Ok(bytes) = &read {
             // A trailer is a slice of a longer read.
-            lock(&self.cache).insert(key, Bytes::copy_from_slice(bytes), bytes.len());
+            self.cache
+                .insert(key, Bytes::copy_from_slice(bytes), bytes.len());
         }
         Ok(read)
     }

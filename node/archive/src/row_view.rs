@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_store::{Scan, StoreError, View};
-use cairn_world::lock;
+use cairn_world::{WeightedCache, lock};
 use tokio::runtime::Handle;
 
-use crate::cache::ReadCache;
+use crate::cache::read_cache;
 use crate::context::Copies;
 use crate::names::PieceId;
 use crate::row_reader::{read_list, read_rows};
@@ -30,7 +30,7 @@ struct Piece {
 pub struct RowPieces {
     backup: Backup,
     pieces: Vec<Piece>,
-    cache: Mutex<ReadCache<usize, Arc<[Row]>>>,
+    cache: WeightedCache<usize, Arc<[Row]>>,
     runtime: Handle,
 }
 
@@ -67,7 +67,7 @@ impl RowPieces {
         Ok(Arc::new(Self {
             backup: backup.clone(),
             pieces,
-            cache: Mutex::new(ReadCache::new()),
+            cache: read_cache(),
             runtime: Handle::current(),
         }))
     }
@@ -82,7 +82,7 @@ impl RowPieces {
     }
 
     fn read(&self, at: usize) -> Result<Arc<[Row]>, ArchiveError> {
-        let cached = lock(&self.cache).get(&at);
+        let cached = self.cache.get(&at);
         let (None, Some(piece)) = (&cached, self.pieces.get(at)) else {
             return Ok(cached.unwrap_or_default());
         };
@@ -110,7 +110,7 @@ impl RowPieces {
         let len = rows
             .iter()
             .map(|(key, value)| size_of::<Row>() + key.len() + value.len());
-        lock(&self.cache).insert(at, Arc::clone(&rows), len.sum());
+        self.cache.insert(at, Arc::clone(&rows), len.sum());
         Ok(rows)
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_keys::MasterKey;
+use cairn_model::typed::shell_word;
 use cairn_remote::Secret;
 use cairn_world::{Clock, Entropy};
 use serde::{Deserialize, Serialize};
@@ -149,13 +150,13 @@ impl Target {
     /// The words that name this target in a shell command.
     #[must_use]
     pub fn arguments(&self) -> String {
-        let mut words = quoted(&self.to_string());
+        let mut words = shell_word(&self.to_string());
         if let Self::Bucket(bucket) = self {
             if bucket.region != DEFAULT_REGION {
-                words += &format!(" --region {}", quoted(&bucket.region));
+                words += &format!(" --region {}", shell_word(&bucket.region));
             }
             for thumbprint in &bucket.thumbprints {
-                words += &format!(" --thumbprint {}", quoted(thumbprint));
+                words += &format!(" --thumbprint {}", shell_word(thumbprint));
             }
         }
         words
@@ -184,15 +185,6 @@ impl BucketTarget {
         let each = self.thumbprints.iter();
         each.map(|text| cairn_remote::s3::thumbprint(text).map_err(|e| refusal(e.message())))
             .collect()
-    }
-}
-
-fn quoted(word: &str) -> String {
-    let is_plain = |sign: char| sign.is_alphanumeric() || "/._-+:,@".contains(sign);
-    if word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }
 

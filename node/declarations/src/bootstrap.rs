@@ -65,6 +65,7 @@ fn describe(error: &toml::de::Error, text: &str) -> String {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Defaults {
+    #[serde(default, deserialize_with = "typed::word")]
     object_ownership: Option<ObjectOwnership>,
     #[serde(default, deserialize_with = "typed::switch")]
     block_public_access: Option<bool>,
@@ -79,6 +80,7 @@ struct Defaults {
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
 enum ObjectOwnership {
     BucketOwnerEnforced,
     BucketOwnerPreferred,
@@ -405,6 +407,8 @@ mod tests {
             read.settings(&PutSettings::default())
         };
         assert_eq!(settings(typed), settings(plain));
+        let ownership = settings("[defaults]\nobject_ownership = \"OBJECTWRITER\"\n");
+        assert_eq!(ownership.extra[0].value, "ObjectWriter");
         let error = Bootstrap::parse(&typed.replace("no", "nein")).unwrap_err();
         assert!(error.contains("line 2"), "{error}");
     }

@@ -464,11 +464,11 @@ mod tests {
         };
         let salvage = told(Remedy::Salvage, true);
         assert!(
-            salvage.contains(r"`cairn restore '/it'\''s here'`"),
+            salvage.contains("`cairn restore \"/it's here\"`"),
             "{salvage}"
         );
         assert!(salvage.contains("after 1970-01-01T00:00:01.000Z may be missing"));
-        assert!(salvage.contains("`cairn export /other '/it"));
+        assert!(salvage.contains("`cairn export /other \"/it"));
         assert!(told(Remedy::Salvage, false).contains("--backup"));
         assert!(!told(Remedy::Replace, true).contains("cairn restore"));
     }

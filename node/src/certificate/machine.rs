@@ -2,7 +2,9 @@
 //! for one.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr};
+
+use if_addrs::Interface;
 
 /// The most names, and addresses of each family. A node of Kubernetes can have the addresses of all services.
 const EACH_MAX: usize = 64;
@@ -11,20 +13,22 @@ const TEMPORARY: u32 = 0x01;
 
 /// Returns the names and the addresses.
 pub(super) fn names() -> Vec<String> {
-    of_files(|path| {
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    let ipv4 = interfaces.iter().map(Interface::ip).filter(IpAddr::is_ipv4);
+    of_files(ipv4.map(|ip| ip.to_string()).collect(), |path| {
         let bytes = std::fs::read(path).ok()?;
         Some(String::from_utf8_lossy(&bytes).to_ascii_lowercase())
     })
 }
 
-fn of_files(find: impl Fn(&str) -> Option<String>) -> Vec<String> {
+fn of_files(ipv4: BTreeSet<String>, find: impl Fn(&str) -> Option<String>) -> Vec<String> {
     let read = |path| find(path).unwrap_or_default();
     // A service with `ProcSubset=pid` sees neither /proc/sys nor /proc/net.
     let host = find("/proc/sys/kernel/hostname").unwrap_or_else(|| read("/etc/hostname"));
     let host = lines(&host).flatten().next().unwrap_or_default();
     let kinds = [
         host_names(host, &read("/etc/hosts"), &read("/etc/resolv.conf")),
-        ipv4_addresses(&read("/proc/self/net/fib_trie")),
+        ipv4,
         ipv6_addresses(&read("/proc/self/net/if_inet6")),
     ];
     let limited = kinds.map(|kind| kind.into_iter().take(EACH_MAX));
@@ -60,20 +64,7 @@ fn is_label(text: &str) -> bool {
     (1..=63).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
-/// In the table of routes, an address is followed by one line for each route to it.
-fn ipv4_addresses(routes: &str) -> BTreeSet<String> {
-    let mut own = Vec::new();
-    let mut last = None;
-    for line in lines(routes) {
-        match line.as_slice() {
-            ["|--", address] => last = address.parse::<Ipv4Addr>().ok(),
-            ["/32", "host", "local"] => own.extend(last),
-            _ => {}
-        }
-    }
-    own.iter().map(ToString::to_string).collect()
-}
-
+/// Reads the kernel's table, because `if-addrs` does not tell which addresses are temporary.
 fn ipv6_addresses(table: &str) -> BTreeSet<String> {
     let lasting = lines(table).filter_map(|line| {
         let [address, _interface, _prefix, _scope, flags, ..] = line.as_slice() else {
@@ -92,14 +83,11 @@ mod tests {
 
     #[test]
     fn a_machine_has_its_host_names_and_its_lasting_addresses() {
-        let names = of_files(|path| {
+        let names = of_files(["10.0.0.7".to_owned()].into(), |path| {
             let text = match path {
                 "/etc/hostname" => "\u{feff}# The name\r\n nas \r\n",
                 "/etc/hosts" => "127.0.1.1\tnas.example nas bäd # old\r\n10.0.0.9 other\n",
                 "/etc/resolv.conf" => "nameserver 10.0.0.1\nsearch lan. .\n",
-                "/proc/self/net/fib_trie" => {
-                    "|-- 10.0.0.7\n /32 host local\n|-- 10.0.0.255\n /32 link broadcast\n"
-                }
                 "/proc/self/net/if_inet6" => {
                     "fe800000000000000000000000000001 04 40 20 80 eth0\n\
                      fd000000000000000000000000000007 04 40 00 80 eth0\n\
@@ -111,6 +99,7 @@ mod tests {
         });
         let expected = "nas nas.example nas.lan nas.local 10.0.0.7 fd00::7";
         assert_eq!(names.join(" "), expected);
-        assert!(of_files(|_| None).is_empty());
+        assert!(of_files(BTreeSet::new(), |_| None).is_empty());
+        assert!(super::names().contains(&"127.0.0.1".to_owned()));
     }
 }

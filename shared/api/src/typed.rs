@@ -4,7 +4,7 @@
 //! The functions are for `#[serde(deserialize_with)]`.
 
 use cairn_model::typed;
-use serde::de::{Deserialize, Deserializer, Error};
+use serde::de::{Deserialize, Deserializer, Error, IntoDeserializer as _};
 use utoipa::openapi::schema::{Object, SchemaType, Type};
 
 /// A value as it was typed.
@@ -128,6 +128,17 @@ pub fn switch<'de, D: Deserializer<'de>>(from: D) -> Result<Option<bool>, D::Err
         _ => None,
     };
     either(from, keep, typed::switch)
+}
+
+/// Reads a word in any letter case, as a variant of an enum whose names are in lower case.
+///
+/// # Errors
+/// An unknown word.
+pub fn word<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+) -> Result<Option<T>, D::Error> {
+    let read = |word: String| T::deserialize(word.to_ascii_lowercase().into_deserializer());
+    Option::<String>::deserialize(from)?.map(read).transpose()
 }
 
 #[cfg(test)]

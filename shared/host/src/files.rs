@@ -91,15 +91,7 @@ pub fn is_locked(path: &Path) -> bool {
 /// A path as one word of a shell command.
 #[must_use]
 pub fn pasteable(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    if text
-        .chars()
-        .all(|sign| sign.is_alphanumeric() || "/._-+:,@".contains(sign))
-    {
-        text.into_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
+    cairn_model::typed::shell_word(&path.to_string_lossy())
 }
 
 /// Makes it durable that `path` was created, renamed or removed.

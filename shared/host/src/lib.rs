@@ -3,7 +3,6 @@
 //! Every failure is a [`Fatal`], whose text is meant for the operator.
 
 pub mod background_files;
-pub mod certificate_formats;
 pub mod descriptors;
 mod fatal;
 pub mod files;

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use cairn_world::real::proc_files;
+
 /// Version 1 of control groups shows "no limit" as a number near 2^63.
 const UNLIMITED: u64 = 1 << 62;
 
@@ -12,17 +14,10 @@ fn read(path: &Path) -> String {
 /// Returns the memory of the machine in bytes.
 pub fn installed() -> u64 {
     // The file comes first, because LXC shows the container's share there. `ProcSubset=pid` hides it from a service.
-    total_in_meminfo().unwrap_or_else(|| {
+    proc_files::size(&read(Path::new("/proc/meminfo")), "MemTotal").unwrap_or_else(|| {
         let system = rustix::system::sysinfo();
         system.totalram.saturating_mul(system.mem_unit.into())
     })
-}
-
-fn total_in_meminfo() -> Option<u64> {
-    let text = read(Path::new("/proc/meminfo"));
-    let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"));
-    let kib: u64 = line?.split_whitespace().next()?.parse().ok()?;
-    kib.checked_mul(1_024)
 }
 
 /// Returns the lowest limit of the control group of this process and of the groups above it, in bytes.

@@ -11,11 +11,13 @@ use cairn_model::limits::MIB;
 use cairn_model::typed;
 
 use crate::Fatal;
-use crate::certificate_formats::other_format;
 
 /// The largest file that is read.
 const FILE_LEN_MAX: u64 = 16 * MIB;
-const MARK: &[u8] = b"\xef\xbb\xbf";
+const MARK: &str = "\u{feff}";
+const NOT_TEXT: &str =
+    "it is not text in UTF-8: if it has another encoding, such as UTF-16, save it as UTF-8";
+const NOT_PEM: &str = "it contains no certificate or key in PEM: convert DER, PKCS#7 or PKCS#12 (.pfx, .p12) with `openssl`, and save UTF-16 as UTF-8";
 
 /// Why an empty variable for TLS, a key or a token is refused.
 pub const NEEDS_VALUE: &str = "the variable is set and empty. Give it a value, or remove it";
@@ -88,20 +90,25 @@ pub fn setting(name: &str) -> Result<Option<String>, Fatal> {
 /// Reads a text file. Returns `None` if it does not exist.
 pub fn find(path: &Path) -> Result<Option<String>, Fatal> {
     let bytes = match load(path) {
-        Ok(bytes) => checked(path, bytes)?,
+        // A power failure can leave such a file, and saving it again would not help.
+        Ok(bytes) if bytes.starts_with(&[0; 4]) => {
+            return Err(Fatal::new(
+                path.display(),
+                "it begins with zeros, so it is damaged",
+            ));
+        }
+        Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(Fatal::new(path.display(), error)),
     };
-    let text = String::from_utf8(bytes).map_err(|error| {
-        let valid = error.as_bytes().get(..error.utf8_error().valid_up_to());
-        let lines = valid.into_iter().flatten().filter(|byte| **byte == b'\n');
-        let why = format!(
-            "line {} is not UTF-8: save the file as UTF-8",
-            lines.count() + 1
-        );
-        Fatal::new(path.display(), why)
-    });
-    text.map(Some)
+    // Zero bytes are valid UTF-8, and would become a part of a key.
+    match String::from_utf8(bytes) {
+        Ok(mut text) if !text.contains('\0') => {
+            text.drain(..text.len() - text.trim_start_matches(MARK).len());
+            Ok(Some(text))
+        }
+        Ok(_) | Err(_) => Err(Fatal::new(path.display(), NOT_TEXT)),
+    }
 }
 
 /// Reads a text file that has to exist.
@@ -112,43 +119,29 @@ pub fn read(path: &Path) -> Result<String, Fatal> {
 /// Reads a PEM file. The comments between its blocks may have any encoding.
 ///
 /// # Errors
-/// A file that cannot be read or is not text. Other formats of certificates and keys are named.
+/// A file that cannot be read or has no block of PEM.
 pub fn pem(path: &Path) -> Result<Vec<u8>, Fatal> {
     let bytes = load(path).map_err(|error| Fatal::new(path.display(), error))?;
-    if let Some(why) = other_format(&bytes) {
-        return Err(Fatal::new(path.display(), why));
-    }
     // Pasted blocks are often indented, and a chain that was joined from several files has the mark of each.
-    let bytes = checked(path, bytes)?;
-    let lines = bytes.split(|byte| *byte == b'\n');
-    let lines = lines.map(|line| line.strip_prefix(MARK).unwrap_or(line).trim_ascii());
-    Ok(lines.collect::<Vec<_>>().join(&b'\n'))
+    let lines: Vec<&[u8]> = bytes
+        .split(|byte| *byte == b'\n')
+        .map(|line| {
+            line.strip_prefix(MARK.as_bytes())
+                .unwrap_or(line)
+                .trim_ascii()
+        })
+        .collect();
+    if !lines.iter().any(|line| line.starts_with(b"-----BEGIN")) {
+        return Err(Fatal::new(path.display(), NOT_PEM));
+    }
+    Ok(lines.join(&b'\n'))
 }
 
 fn load(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let file = File::open(path)?;
-    file.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
-/// Removes the byte-order mark. Refuses files that are too long, that are in UTF-16, or that have zero bytes.
-fn checked(path: &Path, mut bytes: Vec<u8>) -> Result<Vec<u8>, Fatal> {
-    let refuse = |why: &str| Err(Fatal::new(path.display(), why));
-    if bytes.len() as u64 > FILE_LEN_MAX {
-        return refuse("it is longer than 16 MiB");
-    }
-    if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
-        return refuse("it is in UTF-16: save it as UTF-8");
-    }
-    if bytes.starts_with(&[0; 4]) {
-        return refuse("it begins with zeros, so it is damaged");
-    }
-    if bytes.contains(&0) {
-        return refuse("it has zero bytes, as UTF-16 and binary files have: save it as UTF-8");
-    }
-    if bytes.starts_with(MARK) {
-        bytes.drain(..MARK.len());
+    if file.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_LEN_MAX {
+        return Err(io::Error::other("it is longer than 16 MiB"));
     }
     Ok(bytes)
 }
@@ -184,7 +177,7 @@ mod tests {
             (b"\xfe\xff\0a", "UTF-16"),
             (b"a\0\n\0", "UTF-16"),
             (&[0; 65], "damaged"),
-            (b"a\nb\xfc\n", "line 2 is not UTF-8"),
+            (b"a\nb\xfc\n", "not text in UTF-8"),
         ] {
             let refused = read(bytes).unwrap_err();
             assert!(refused.contains(cause), "{refused}");
@@ -194,5 +187,9 @@ mod tests {
         assert!(find(&dir.path().join("none")).unwrap().is_none());
         std::fs::write(&path, b"M\xfcller\n-----BEGIN").unwrap();
         assert!(pem(&path).is_ok(), "comments of any encoding");
+        for other in [&b"\x30\x82\x01\x02"[..], b"\xff\xfe-\0-\0", b""] {
+            std::fs::write(&path, other).unwrap();
+            assert!(pem(&path).unwrap_err().to_string().contains(NOT_PEM));
+        }
     }
 }

@@ -42,6 +42,17 @@ pub fn unquoted(text: &str) -> &str {
     inner.unwrap_or(text)
 }
 
+/// Quotes a text, unless a shell takes it as one plain word. No argument can have a zero byte, so such a text is left out.
+///
+/// ```
+/// use cairn_model::typed::shell_word;
+/// assert_eq!(["/mnt/a-1", "a b", "it's", ""].map(shell_word), ["/mnt/a-1", "'a b'", "\"it's\"", "''"]);
+/// ```
+#[must_use]
+pub fn shell_word(text: &str) -> String {
+    shlex::try_quote(text).unwrap_or_default().into_owned()
+}
+
 /// Reads a switch. An empty text stands for off, as an unset variable does.
 ///
 /// # Errors

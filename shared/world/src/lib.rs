@@ -15,6 +15,7 @@
 pub mod aligned;
 mod alignment;
 pub mod buggify;
+mod cache;
 pub mod clock;
 pub mod disk;
 pub mod entropy;
@@ -34,6 +35,7 @@ pub mod voter_clocks;
 
 pub use aligned::AlignedBuf;
 pub use buggify::buggify;
+pub use cache::WeightedCache;
 pub use clock::{Clock, Sleep, WallMillis};
 pub use disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 pub use entropy::Entropy;

@@ -9,6 +9,7 @@ pub mod disk;
 pub mod entropy;
 pub mod flushes;
 pub mod io_errors;
+pub mod proc_files;
 mod process;
 pub mod signals;
 mod thread_progress;

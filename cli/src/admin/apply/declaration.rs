@@ -8,6 +8,7 @@ use cairn_host::text;
 use cairn_identity::users::ROOT;
 use cairn_model::limits::{ACCESS_KEY_LEN, SECRET_KEY_LEN_MAX, SECRET_KEY_LEN_MIN};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::Fatal;
@@ -43,6 +44,7 @@ impl Declaration {
 
     fn parse(text: &str) -> Result<Self, String> {
         cairn_policy::check_unique_names(text.as_bytes()).map_err(|why| why.to_string())?;
+        serde_json::from_str::<IgnoredAny>(text).map_err(|why| why.to_string())?;
         // serde would read a list as the fields of the declaration.
         if !text.trim_start().starts_with('{') {
             return Err("expected a JSON object with buckets, policies or users".to_owned());
@@ -103,6 +105,25 @@ impl User {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_syntax_error_is_named_with_its_line() {
+        for (text, cause) in [
+            ("# buckets\n{}", "line 1 column 1"),
+            ("{\n// buckets\n}", "line 2 column 1"),
+            ("[]", "a JSON object"),
+        ] {
+            let error = Declaration::parse(text).unwrap_err();
+            assert!(error.contains(cause), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn access_can_be_named_in_any_case() {
+        let read = Declaration::parse(r#"{"buckets": [{"name": "site", "anonymous": "READ"}]}"#);
+        let level = read.unwrap().buckets[0].anonymous;
+        assert_eq!(level, Some(cairn_policy::AnonymousLevel::Read));
+    }
 
     #[test]
     fn a_policy_with_two_conditions_is_refused() {

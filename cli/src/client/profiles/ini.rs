@@ -1,11 +1,7 @@
 //! The syntax of the files of aws-cli, which is that of Python's `configparser`.
-//!
-//! The parser also takes what people write and botocore refuses or misreads: a byte order mark, repeated sections and
-//! settings, a comment behind a value, and a setting that is indented by mistake.
 
 use std::collections::BTreeMap;
 
-use cairn_host::text;
 use cairn_model::typed;
 
 /// Settings by name. A setting that is indented below `s3 =` has a name such as `s3.endpoint_url`.
@@ -13,24 +9,13 @@ pub(crate) type ProfileSettings = BTreeMap<String, String>;
 
 /// The section whose settings all other sections of its file inherit.
 const DEFAULTS: &str = "DEFAULT";
-/// The only setting that Cairn reads whose value can need several lines.
-const PROCESS: &str = "credential_process";
-/// These names, and those that begin with `aws_`, are not taken for arguments of a process.
-const USUAL_NAMES: [&str; 8] = [
-    "ca_bundle",
-    "endpoint_url",
-    "max_attempts",
-    "output",
-    "region",
-    "role_arn",
-    "services",
-    "source_profile",
-];
 
 /// The last setting that was neither nested nor the continuation of a value.
 struct OpenSetting {
     name: String,
     depth: usize,
+    /// Whether its own line has no value, so that the indented lines below it are settings.
+    is_group: bool,
 }
 
 /// Returns the titles and the settings of the sections, in their order and without empty values. The error is the number
@@ -44,20 +29,40 @@ pub(super) fn parse(file: &str) -> Result<Vec<(String, ProfileSettings)>, usize>
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
         }
-        if let Some(title) = title(line) {
-            sections.push((title.to_owned(), ProfileSettings::new()));
-            open = None;
-            continue;
-        }
-        let (_, settings) = sections.last_mut().ok_or(number)?;
         let depth = whole.len() - whole.trim_start().len();
         let above = open.as_ref().filter(|open| depth > open.depth);
-        if above.is_some_and(|above| add_indented(settings, &above.name, line)) {
-            continue;
+        if let (Some(above), Some((_, settings))) = (above, sections.last_mut()) {
+            if above.is_group {
+                let (name, value) = line.split_once('=').ok_or(number)?;
+                let name = format!("{}.{}", above.name, name.trim());
+                settings.insert(name, value.trim().to_owned());
+            } else if let Some(value) = settings.get_mut(&above.name) {
+                // botocore splits the command of a process at all white space, while a shell would end it at a line feed.
+                *value = format!("{value} {line}");
+            }
+        } else if let Some((title, _)) = line
+            .strip_prefix('[')
+            .and_then(|rest| rest.rsplit_once(']'))
+        {
+            if title != DEFAULTS && sections.iter().any(|(known, _)| known == title) {
+                return Err(number);
+            }
+            sections.push((title.to_owned(), ProfileSettings::new()));
+            open = None;
+        } else {
+            let (_, settings) = sections.last_mut().ok_or(number)?;
+            let (name, value) = line.split_once(['=', ':']).ok_or(number)?;
+            let (name, value) = (name.trim().to_ascii_lowercase(), typed::trim(value));
+            if settings.insert(name.clone(), value.to_owned()).is_some() {
+                return Err(number);
+            }
+            let is_group = value.is_empty();
+            open = Some(OpenSetting {
+                name,
+                depth,
+                is_group,
+            });
         }
-        let (name, value) = setting(line).ok_or(number)?;
-        settings.insert(name.clone(), value);
-        open = Some(OpenSetting { name, depth });
     }
     let defaults = sections.iter().filter(|(title, _)| title == DEFAULTS);
     let defaults: ProfileSettings = defaults
@@ -74,61 +79,12 @@ pub(super) fn parse(file: &str) -> Result<Vec<(String, ProfileSettings)>, usize>
     Ok(sections)
 }
 
-/// Returns the title of a section, which can contain brackets itself.
-fn title(line: &str) -> Option<&str> {
-    let rest = line.strip_prefix('[')?;
-    let mut splits = rest.match_indices(']').map(|(at, _)| rest.split_at(at));
-    let ends_title = |(_, end): &(&str, &str)| {
-        let next = end.chars().nth(1);
-        next.is_none_or(|next| next.is_whitespace() || matches!(next, '#' | ';'))
-    };
-    let (title, _) = splits.find(ends_title).or_else(|| rest.rsplit_once(']'))?;
-    Some(title.trim())
-}
-
-fn without_comment(value: &str) -> &str {
-    typed::trim(text::before_comment(value).unwrap_or(value))
-}
-
-fn setting(line: &str) -> Option<(String, String)> {
-    let (name, value) = line.split_once(['=', ':'])?;
-    Some((
-        name.trim().to_ascii_lowercase(),
-        without_comment(value).to_owned(),
-    ))
-}
-
-/// Adds a line that is indented below the setting `above`. Returns false if the line is a setting of its own.
-fn add_indented(settings: &mut ProfileSettings, above: &str, line: &str) -> bool {
-    let is_name = |name: &str| match above {
-        PROCESS => name.starts_with("aws_") || USUAL_NAMES.contains(&name),
-        _ => name
-            .chars()
-            .all(|sign| sign.is_ascii_alphanumeric() || matches!(sign, '_' | '-')),
-    };
-    let value = settings.entry(above.to_owned()).or_default();
-    match setting(line).filter(|(name, _)| is_name(name)) {
-        Some((name, nested)) if value.is_empty() => {
-            settings.insert(format!("{above}.{name}"), nested);
-        }
-        Some(_) => return false,
-        None => {
-            // botocore splits the command of a process at all white space, while a shell would end it at a line feed.
-            if !value.is_empty() {
-                value.push(' ');
-            }
-            value.push_str(without_comment(line));
-        }
-    }
-    true
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn files_are_read_as_configparser_reads_them_or_as_they_were_meant() {
+    fn files_are_read_as_configparser_reads_them() {
         for (file, expected) in [
             ("[a]\rx = 1\r\nY: 2", "[a] x=1 y=2"),
             (
@@ -143,11 +99,11 @@ mod tests {
                 "[a]\ny =\n[DEFAULT]\nx = 1\ny = 2",
                 "[a] x=1 [DEFAULT] x=1 y=2",
             ),
-            ("[a[1]]\n[b] ; see [c]", "[a[1]] [b]"),
-            ("  [a]\n  x = 1 # c\n    y = a#b", "[a] x=1 y=a#b"),
+            ("[a[1]]\n[b] ; comment", "[a[1]] [b]"),
+            ("  [a]\n  x = 1 # c\n  y = a#b", "[a] x=1 # c y=a#b"),
             (
                 "[a]\ncredential_process = t\n region = r",
-                "[a] credential_process=t region=r",
+                "[a] credential_process=t region = r",
             ),
         ] {
             let mut words = Vec::new();
@@ -168,5 +124,8 @@ mod tests {
         assert_eq!(parse("x = 1"), Err(1));
         assert_eq!(parse("[a]\r\n\r\nsecret"), Err(3));
         assert_eq!(parse("[a"), Err(1));
+        assert_eq!(parse("[a]\n[b]\n[a]"), Err(3));
+        assert_eq!(parse("[a]\nx = 1\nX = 2"), Err(3));
+        assert_eq!(parse("[a]\ns3 =\n  x"), Err(3));
     }
 }

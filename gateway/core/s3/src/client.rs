@@ -38,18 +38,15 @@ pub fn query(parameters: &[(&str, &str)]) -> String {
 #[must_use]
 pub fn describe_error(document: &[u8]) -> String {
     let text = String::from_utf8_lossy(document);
-    let parts = ["Code", "Message"].map(|name| details::contents(&text, name).next());
-    let parts: Vec<&str> = parts.into_iter().flatten().collect();
+    let parts = ["Code", "Message"].map(|name| details::field(&text, name));
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
     parts.join(": ").chars().take(QUOTED_LEN_MAX).collect()
 }
 
 /// Returns the code in an error document, or an empty text.
 #[must_use]
 pub fn error_code(document: &[u8]) -> String {
-    details::contents(&String::from_utf8_lossy(document), "Code")
-        .next()
-        .unwrap_or_default()
-        .to_owned()
+    writes::element(document, "Code").unwrap_or_default()
 }
 
 #[cfg(test)]

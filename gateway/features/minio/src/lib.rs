@@ -8,7 +8,6 @@
 //!
 //! The format was learned from files that MinIO wrote, and `docs/internals/minio-volume.md` describes it.
 
-mod cache;
 mod content;
 mod iam;
 mod response;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::path::Path;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use cairn_boxed::boxed;
@@ -10,12 +11,11 @@ use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_remote::s3::{Keys, Listing, LocalStore, Payload, fault};
 use cairn_s3::client::{Page, StoredVersion};
 use cairn_s3::{Code, Head, S3Error, Timestamp};
-use cairn_world::lock;
+use cairn_world::{WeightedCache, lock};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
 use http::{Response, StatusCode};
 
-use crate::cache::Cache;
 use crate::content::Content;
 use crate::walk::Walk;
 use crate::xl_meta::Version;
@@ -29,7 +29,7 @@ type Verification = Shared<BoxFuture<'static, Result<(), S3Error>>>;
 pub struct VolumeSource {
     volume: Arc<Volume>,
     surveyed: KeyCounts,
-    verifications: Mutex<Cache<Verification>>,
+    verifications: Mutex<WeightedCache<PathBuf, Verification>>,
 }
 
 fn unavailable(reason: impl Display) -> S3Error {
@@ -117,7 +117,7 @@ impl VolumeSource {
         Self {
             volume,
             surveyed,
-            verifications: Mutex::new(Cache::new(tuning::VERIFIED_MAX)),
+            verifications: Mutex::new(WeightedCache::new(tuning::VERIFIED_MAX, 1)),
         }
     }
 
@@ -210,13 +210,13 @@ impl LocalStore for VolumeSource {
         };
         let folder = content.folder.clone();
         let verification = {
-            let mut known = lock(&self.verifications);
+            let known = lock(&self.verifications);
             match known.get(&folder) {
                 // The cause of a failure may have passed, or the file may have been restored.
                 Some(earlier) if !matches!(earlier.peek(), Some(Err(_))) => earlier,
                 Some(_) | None => {
                     let new = read(&self.volume, move |_| content.verify(&mut |_| {})).shared();
-                    known.insert(&folder, new.clone(), 1);
+                    known.insert(folder, new.clone(), 1);
                     new
                 }
             }

@@ -3,14 +3,13 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use cairn_s3::BucketName;
-use cairn_world::lock;
+use cairn_world::WeightedCache;
 use serde_json::Value;
 
-use crate::cache::Cache;
 use crate::content::Content;
 use crate::walk::{self, Listings};
 use crate::xl_meta::{self, Version};
@@ -26,7 +25,7 @@ pub struct Volume {
     last_use: String,
     pub(crate) listings: Listings,
     /// The keys with many versions, whose file each version would otherwise parse again.
-    histories: Mutex<Cache<Arc<[Version]>>>,
+    histories: WeightedCache<PathBuf, Arc<[Version]>>,
 }
 
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
@@ -82,8 +81,8 @@ impl Volume {
         Ok(Self {
             root: root.to_owned(),
             last_use: last_use(root)?,
-            listings: Mutex::new(Cache::new(tuning::CACHE_LEN)),
-            histories: Mutex::new(Cache::new(tuning::CACHE_LEN)),
+            listings: WeightedCache::new(tuning::CACHE_LEN, tuning::CACHED_LEN_MIN as u64),
+            histories: WeightedCache::new(tuning::CACHE_LEN, tuning::CACHED_LEN_MIN as u64),
         })
     }
 
@@ -162,7 +161,7 @@ impl Volume {
             return Ok(Arc::default());
         };
         let path = folder.join(xl_meta::FILE);
-        if let Some(known) = lock(&self.histories).get(&path) {
+        if let Some(known) = self.histories.get(&path) {
             return Ok(known);
         }
         let is_absent = |kind| {
@@ -178,7 +177,8 @@ impl Volume {
         let versions = xl_meta::parse(&file).map_err(|reason| Unreadable::new(&path, reason))?;
         let versions: Arc<[Version]> = versions.into();
         if versions.len() > 1 && file.len() >= tuning::CACHED_LEN_MIN {
-            lock(&self.histories).insert(&path, Arc::clone(&versions), file.len());
+            let weight = file.len().min(tuning::WEIGHT_MAX);
+            self.histories.insert(path, Arc::clone(&versions), weight);
         }
         Ok(versions)
     }

@@ -5,18 +5,17 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use cairn_world::lock;
+use cairn_world::WeightedCache;
 
-use crate::cache::Cache;
 use crate::{Unreadable, tuning};
 
 /// Stands for the slash at the end of a key.
 const SLASH: &str = "__XLDIR__";
 
 /// The sorted listings of large folders. Without them, each page of a listing would read and sort its folder again.
-pub(crate) type Listings = Mutex<Cache<Arc<Vec<Entry>>>>;
+pub(crate) type Listings = WeightedCache<PathBuf, Arc<Vec<Entry>>>;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
@@ -63,7 +62,7 @@ pub(crate) fn subfolders(folder: &Path) -> Result<Vec<String>, Unreadable> {
 }
 
 fn listing(listings: &Listings, folder: &Path) -> Result<Arc<Vec<Entry>>, Unreadable> {
-    if let Some(known) = lock(listings).get(folder) {
+    if let Some(known) = listings.get(folder) {
         return Ok(known);
     }
     let mut entries = Vec::new();
@@ -87,7 +86,8 @@ fn listing(listings: &Listings, folder: &Path) -> Result<Arc<Vec<Entry>>, Unread
         .sum();
     let entries = Arc::new(entries);
     if weight >= tuning::CACHED_LEN_MIN {
-        lock(listings).insert(folder, Arc::clone(&entries), weight);
+        let weight = weight.min(tuning::WEIGHT_MAX);
+        listings.insert(folder.to_owned(), Arc::clone(&entries), weight);
     }
     Ok(entries)
 }
@@ -200,7 +200,7 @@ mod tests {
         for key in KEYS {
             std::fs::create_dir_all(folder_of(dir.path(), key).unwrap()).unwrap();
         }
-        let listings = Mutex::new(Cache::new(0));
+        let listings = WeightedCache::new(0, 1);
         let bounds = [&KEYS[..], &["", "a-", "a//", "a/a/z", "../", "z"]].concat();
         for prefix in &bounds {
             for after in &bounds {

@@ -11,13 +11,11 @@ use std::time::Duration;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-use super::RealClock;
+use super::{RealClock, proc_files};
 use crate::{Clock as _, WallMillis, lock};
 
 /// How long a measurement is reused. A process sends heartbeats to all members at the same moment.
 const REUSED_FOR: Duration = Duration::from_secs(1);
-/// The unit of CPU time in `/proc`, which does not depend on the kernel's timer frequency.
-const TICK_MS: u64 = 10;
 const DESCRIPTORS: &str = "/proc/self/fd";
 
 /// The resources that a process uses.
@@ -72,10 +70,11 @@ impl ProcessMeter {
             return Some(usage);
         }
         let open_files_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        let (user, system) = proc_files::cpu_times(&reread(&self.stat).ok()?)?;
         let usage = ProcessUsage {
             started_ms: self.started_ms,
-            cpu_ms: cpu_ms(&reread(&self.stat).ok()?)?,
-            resident_bytes: resident_bytes(&reread(&self.status).ok()?)?,
+            cpu_ms: u64::try_from((user + system).as_millis()).ok()?,
+            resident_bytes: proc_files::size(&reread(&self.status).ok()?, "VmRSS")?,
             open_files: open_files(open_files_max)?,
             open_files_max,
         };
@@ -87,22 +86,6 @@ impl ProcessMeter {
 fn reread(mut file: &File) -> io::Result<String> {
     file.rewind()?;
     io::read_to_string(file)
-}
-
-/// Adds the fields `utime` and `stime`. The program's name, which precedes them, can contain spaces and parentheses.
-fn cpu_ms(stat: &str) -> Option<u64> {
-    let (_, after_name) = stat.rsplit_once(')')?;
-    let mut fields = after_name.split_whitespace().skip(11);
-    let mut ticks = || fields.next()?.parse::<u64>().ok();
-    Some((ticks()? + ticks()?) * TICK_MS)
-}
-
-fn resident_bytes(status: &str) -> Option<u64> {
-    let value = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kibibytes: u64 = value.split_whitespace().next()?.parse().ok()?;
-    Some(kibibytes << 10)
 }
 
 fn open_files(limit: u64) -> Option<u64> {
@@ -120,17 +103,6 @@ fn open_files(limit: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_name_of_the_program_does_not_shift_the_fields() {
-        let stat = "7 (a) b (c) S 1 7 7 0 -1 4194304 90 0 0 0 120 35 9 9 20 0 1";
-        assert_eq!(cpu_ms(stat), Some(1_550));
-        assert_eq!(cpu_ms("7 (cairn) S 1"), None);
-        assert_eq!(
-            resident_bytes("VmHWM:\t 9 kB\nVmRSS:\t  3 kB\n"),
-            Some(3_072)
-        );
-    }
 
     #[test]
     fn a_second_measurement_sees_new_files_and_the_same_start() {

@@ -1,7 +1,9 @@
 //! Tells a thread that works from a thread that is blocked, by the counters of the kernel.
 
-/// The clock ticks of CPU time that count as one step. A thread that only waits uses far fewer.
-const TICKS_PER_STEP: u64 = 5;
+use super::proc_files;
+
+/// The milliseconds of CPU time that count as one step. A thread that only waits uses far fewer.
+const STEP_MS: u128 = 50;
 
 /// How far a thread of this process has come. Two values are equal if the thread was blocked in between.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,21 +27,14 @@ impl ThreadProgress {
     #[must_use]
     pub fn of(thread: i32) -> Option<Self> {
         let read = |name| std::fs::read_to_string(format!("/proc/self/task/{thread}/{name}")).ok();
-        // `utime` is the twelfth field after the name, which can contain any character: see proc_pid_stat(5).
-        let ticks: u64 = read("stat")?
-            .rsplit_once(')')?
-            .1
-            .split_whitespace()
-            .nth(11)?
-            .parse()
-            .ok()?;
+        let (user, _) = proc_files::cpu_times(&read("stat")?)?;
         let bytes_read = read("io").and_then(|io| {
             io.lines()
                 .find_map(|line| line.strip_prefix("rchar: ")?.parse().ok())
         });
         Some(Self {
             bytes_read,
-            cpu_steps: ticks / TICKS_PER_STEP,
+            cpu_steps: u64::try_from(user.as_millis() / STEP_MS).ok()?,
         })
     }
 }

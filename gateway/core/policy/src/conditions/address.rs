@@ -2,49 +2,34 @@
 
 use std::net::IpAddr;
 
+use ipnet::IpNet;
+
 /// A range of addresses: those that begin with the same bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AddressRange {
-    start: IpAddr,
-    bits: u32,
-}
+pub struct AddressRange(IpNet);
 
 impl AddressRange {
     /// Parses an address or a range in CIDR notation.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let (address, bits) = match text.split_once('/') {
-            Some((address, bits)) if bits.bytes().all(|byte| byte.is_ascii_digit()) => {
-                (address, Some(bits.parse().ok()?))
-            }
-            Some(_) => return None,
-            None => (text, None),
+        // The parser of `IpNet` refuses forms that stored policies can have, such as `/024`, and accepts `010.0.0.0/8`.
+        let range = match text.split_once('/') {
+            Some((_, bits)) if bits.starts_with('+') => return None,
+            Some((start, bits)) => IpNet::new(start.parse().ok()?, bits.parse().ok()?).ok()?,
+            None => text.parse::<IpAddr>().ok()?.into(),
         };
-        let start: IpAddr = address.parse().ok()?;
-        let width = if start.is_ipv4() { 32 } else { 128 };
-        let bits = bits.unwrap_or(width);
-        (bits <= width).then_some(Self { start, bits })
+        Some(Self(range))
     }
 
     /// Returns whether the range contains an address. An IPv4 address may be written as IPv6.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
-        match (self.start, address.to_canonical()) {
-            (IpAddr::V4(start), IpAddr::V4(found)) => {
-                let differing = start.to_bits() ^ found.to_bits();
-                differing.leading_zeros() >= self.bits
-            }
-            (IpAddr::V6(start), IpAddr::V6(found)) => {
-                let differing = start.to_bits() ^ found.to_bits();
-                differing.leading_zeros() >= self.bits
-            }
-            _ => false,
-        }
+        self.0.contains(&address.to_canonical())
     }
 
     /// Whether the range is so broad that AWS considers it public.
     pub(crate) fn is_public(&self) -> bool {
-        self.bits < if self.start.is_ipv4() { 8 } else { 32 }
+        self.0.prefix_len() < if self.0.addr().is_ipv4() { 8 } else { 32 }
     }
 }
 
@@ -60,6 +45,7 @@ mod tests {
             ("203.0.113.7/24", "203.0.113.1", true),
             ("203.0.113.7", "203.0.113.7", true),
             ("203.0.113.7", "203.0.113.6", false),
+            ("203.0.113.0/024", "203.0.113.1", true),
             ("0.0.0.0/0", "255.255.255.255", true),
             ("0.0.0.0/0", "2001:db8::1", false),
             ("203.0.113.0/24", "::ffff:203.0.113.9", true),
@@ -79,6 +65,7 @@ mod tests {
             "203.0.113",
             "203.0.113.0/33",
             "::/129",
+            "010.0.0.0/8",
             "203.0.113.0/",
             "203.0.113.0/+8",
         ] {

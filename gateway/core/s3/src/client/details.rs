@@ -1,47 +1,47 @@
 //! Reads details that only some stores tell.
 
+use std::borrow::Cow;
+
 use quick_xml::events::Event;
 use quick_xml::reader::Reader;
 
-use super::listing::resolve;
-
-/// Resolves the escapes in the content of an element. Content with further elements or broken escapes stays as it is.
-pub(super) fn unescaped(content: &str) -> String {
-    let mut reader = Reader::from_str(content);
-    let mut text = String::new();
-    loop {
-        match reader.read_event() {
-            Ok(Event::Text(piece)) => text.push_str(&piece.xml10_content()),
-            Ok(Event::CData(piece)) => text.push_str(&piece.xml10_content()),
-            Ok(Event::GeneralRef(reference)) => match resolve(&reference) {
-                Ok(character) => text.push(character),
-                Err(_) => return content.to_owned(),
-            },
-            Ok(Event::Eof) => return text,
-            _ => return content.to_owned(),
+/// Returns the raw contents of the elements with this name, at any depth. Proxies send error pages that are not
+/// well-formed, so tags need not match.
+pub(super) fn contents<'t>(text: &'t str, name: &str) -> impl Iterator<Item = Cow<'t, str>> {
+    let mut reader = Reader::from_str(text);
+    let config = reader.config_mut();
+    config.allow_dangling_amp = true;
+    config.check_end_names = false;
+    config.expand_empty_elements = true;
+    std::iter::from_fn(move || {
+        loop {
+            match reader.read_event().ok()? {
+                Event::Start(start) if start.local_name().into_inner() == name => {
+                    return Some(reader.read_text(start.name()).ok()?.into_inner());
+                }
+                Event::Eof => return None,
+                _ => {}
+            }
         }
-    }
+    })
 }
 
-/// Returns the contents of all elements with this name, none of which contains another one.
-pub(super) fn contents<'t>(text: &'t str, name: &str) -> impl Iterator<Item = &'t str> {
-    let (begin, end) = (format!("<{name}>"), format!("</{name}>"));
-    let mut rest = text;
-    std::iter::from_fn(move || {
-        let (_, after) = rest.split_once(&begin)?;
-        let (content, after) = after.split_once(&end)?;
-        rest = after;
-        Some(content)
-    })
+/// Resolves the escapes in the content of an element. Content with further elements or broken escapes stays as it is.
+fn unescaped(content: &str) -> String {
+    quick_xml::de::from_str(&format!("<a>{content}</a>")).unwrap_or_else(|_| content.to_owned())
+}
+
+/// Returns the text of the first element with this name, without white space around it.
+pub(super) fn field(text: &str, name: &str) -> Option<String> {
+    Some(unescaped(contents(text, name).next()?.trim()))
 }
 
 /// Returns the token with which the next page of a listing is asked for, or `None` in the last one.
 #[must_use]
 pub fn continuation_token(document: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(document);
-    contents(&text, "NextContinuationToken")
-        .next()
-        .map(unescaped)
+    let token = contents(&text, "NextContinuationToken").next()?;
+    (!token.is_empty()).then(|| unescaped(&token))
 }
 
 /// Returns the KMS keys of the objects in a listing, each as often as it is named. Returns `None` if the listing does not
@@ -50,18 +50,17 @@ pub fn continuation_token(document: &[u8]) -> Option<String> {
 pub fn kms_keys(document: &[u8]) -> Option<Vec<String>> {
     const KEY: &str = "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id";
     let text = String::from_utf8_lossy(document);
-    let has_headers = text.contains("<UserMetadata>");
-    has_headers.then(|| contents(&text, KEY).map(unescaped).collect())
+    contents(&text, "UserMetadata").next()?;
+    Some(contents(&text, KEY).map(|key| unescaped(&key)).collect())
 }
 
 /// Returns the numbers and the lengths of the parts in the answer to a `GetObjectAttributes`.
 #[must_use]
 pub fn part_lengths(document: &[u8]) -> Vec<(u32, u64)> {
     let text = String::from_utf8_lossy(document);
-    let part = |part: &str| {
-        let number = contents(part, "PartNumber").next()?.trim().parse().ok()?;
-        let length = contents(part, "Size").next()?.trim().parse().ok()?;
-        Some((number, length))
+    let part = |part: Cow<'_, str>| {
+        let number = field(&part, "PartNumber")?.parse().ok()?;
+        Some((number, field(&part, "Size")?.parse().ok()?))
     };
     contents(&text, "Part").filter_map(part).collect()
 }
@@ -82,24 +81,16 @@ pub struct StoredAnnotation {
 #[must_use]
 pub fn parse_annotations(document: &[u8]) -> Option<(Vec<StoredAnnotation>, Option<String>)> {
     let text = String::from_utf8_lossy(document);
-    if !text.contains("<ListObjectAnnotationsOutput") {
-        return None;
-    }
-    let entry = |entry: &str| {
-        let field = |name| contents(entry, name).next();
-        let etag = field("ETag").unwrap_or_default();
+    let list = contents(&text, "ListObjectAnnotationsOutput").next()?;
+    let entry = |entry: Cow<'_, str>| {
         Some(StoredAnnotation {
-            name: field("AnnotationName")?.to_owned(),
-            etag: etag
-                .replace("&quot;", "")
-                .replace("&#34;", "")
-                .replace('"', ""),
-            length: field("Size")?.trim().parse().ok()?,
+            name: unescaped(&contents(&entry, "AnnotationName").next()?),
+            etag: field(&entry, "ETag").unwrap_or_default().replace('"', ""),
+            length: field(&entry, "Size")?.parse().ok()?,
         })
     };
-    let annotations = contents(&text, "AnnotationEntry").filter_map(entry);
-    let next = contents(&text, "NextContinuationToken").next();
-    Some((annotations.collect(), next.map(str::to_owned)))
+    let annotations = contents(&list, "AnnotationEntry").filter_map(entry);
+    Some((annotations.collect(), continuation_token(document)))
 }
 
 #[cfg(test)]
@@ -122,15 +113,32 @@ mod tests {
     fn the_annotations_of_a_version_are_listed() {
         let document = "<ListObjectAnnotationsOutput><Annotations><AnnotationEntry><AnnotationName>labels</AnnotationName>\
             <Size>3</Size><ETag>&quot;e1&quot;</ETag></AnnotationEntry></Annotations>\
-            <NextContinuationToken>t</NextContinuationToken></ListObjectAnnotationsOutput>";
+            <NextContinuationToken>a&amp;b&#43;</NextContinuationToken></ListObjectAnnotationsOutput>";
         let labels = StoredAnnotation {
             name: "labels".to_owned(),
             etag: "e1".to_owned(),
             length: 3,
         };
-        let expected = (vec![labels], Some("t".to_owned()));
+        let expected = (vec![labels], Some("a&b+".to_owned()));
         assert_eq!(parse_annotations(document.as_bytes()), Some(expected));
         assert_eq!(parse_annotations(b"<html>"), None);
+        let empty = parse_annotations(b"<ListObjectAnnotationsOutput xmlns='x'/>");
+        assert_eq!(empty, Some((Vec::new(), None)));
+    }
+
+    #[test]
+    fn an_element_is_found_by_the_rules_of_xml() {
+        for (document, expected) in [
+            ("\u{feff}<E><Code xmlns='x'> a </Code></E>", Some("a")),
+            ("<E><!-- <Code>b</Code> --><Code>a</Code></E>", Some("a")),
+            ("<E><M><![CDATA[<Code>b</Code>]]></M></E>", None),
+            ("<html><p>this & that<hr></html><Code>a</Code>", Some("a")),
+            ("<E><Code>a</Code><Message>It ends ear", Some("a")),
+            ("<E><Code/></E>", Some("")),
+            ("<E><Code>a", None),
+        ] {
+            assert_eq!(field(document, "Code").as_deref(), expected, "{document}");
+        }
     }
 
     #[test]

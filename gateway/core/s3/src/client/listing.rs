@@ -5,6 +5,7 @@
 
 use std::fmt::Display;
 
+use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesRef, Event};
 use quick_xml::reader::Reader;
 
@@ -82,19 +83,13 @@ fn unreadable(why: impl Display) -> S3Error {
     S3Error::because(Code::ServiceUnavailable, message)
 }
 
-pub(super) fn resolve(reference: &BytesRef<'_>) -> Result<char, S3Error> {
+fn resolve(reference: &BytesRef<'_>) -> Result<char, S3Error> {
     if let Some(character) = reference.resolve_char_ref().map_err(unreadable)? {
         return Ok(character);
     }
     let name: &str = reference.as_ref();
-    match name {
-        "amp" => Ok('&'),
-        "lt" => Ok('<'),
-        "gt" => Ok('>'),
-        "quot" => Ok('"'),
-        "apos" => Ok('\''),
-        other => Err(unreadable(format_args!("unknown entity {other}"))),
-    }
+    let character = resolve_xml_entity(name).and_then(|text| text.chars().next());
+    character.ok_or_else(|| unreadable(format_args!("unknown entity {name}")))
 }
 
 /// A page that is being read.

@@ -4,7 +4,7 @@ use cairn_objects::lock::Retention;
 use cairn_policy::{Grant, Grantee};
 use http::header::{HeaderMap, HeaderValue};
 
-use super::details::{contents, unescaped};
+use super::details::{contents, field};
 use crate::api::{CompletedPart, acl, object_lock};
 use crate::object_headers::{self, ObjectHeaders, Overrides, encoded_words, tags};
 use crate::xml::write;
@@ -84,10 +84,7 @@ pub fn completion(parts: &[CompletedPart]) -> bytes::Bytes {
 /// Returns the text of the first element with this name.
 #[must_use]
 pub fn element(document: &[u8], name: &str) -> Option<String> {
-    let text = String::from_utf8_lossy(document);
-    contents(&text, name)
-        .next()
-        .map(|text| unescaped(text.trim()))
+    field(&String::from_utf8_lossy(document), name)
 }
 
 /// Returns the ETag in the answer to a `CompleteMultipartUpload`, without quotes. A store sends the status 200 before it
@@ -95,8 +92,8 @@ pub fn element(document: &[u8], name: &str) -> Option<String> {
 #[must_use]
 pub fn completed_etag(document: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(document);
-    let (result, _) = text.split_once("</CompleteMultipartUploadResult")?;
-    let etag = element(result.as_bytes(), "ETag")?.replace('"', "");
+    let result = contents(&text, "CompleteMultipartUploadResult").next()?;
+    let etag = field(&result, "ETag")?.replace('"', "");
     (!etag.is_empty()).then_some(etag)
 }
 
@@ -115,16 +112,14 @@ pub struct StoredPart {
 #[must_use]
 pub fn stored_parts(document: &[u8]) -> Vec<StoredPart> {
     let text = String::from_utf8_lossy(document);
-    let part = |part: &str| {
-        let field = |name| contents(part, name).next().map(str::trim);
-        let etag = unescaped(field("ETag")?);
+    let parts = contents(&text, "Part").filter_map(|part| {
         Some(StoredPart {
-            number: field("PartNumber")?.parse().ok()?,
-            length: field("Size")?.parse().ok()?,
-            etag: etag.replace('"', ""),
+            number: field(&part, "PartNumber")?.parse().ok()?,
+            length: field(&part, "Size")?.parse().ok()?,
+            etag: field(&part, "ETag")?.replace('"', ""),
         })
-    };
-    contents(&text, "Part").filter_map(part).collect()
+    });
+    parts.collect()
 }
 
 #[cfg(test)]
