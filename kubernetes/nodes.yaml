@@ -35,7 +35,7 @@ spec:
   serviceName: cairn-nodes
   replicas: 3
   podManagementPolicy: Parallel
-  # DNS caches can hold the old address of a replaced pod for 30 seconds, and members that run 0.2.0 depend on DNS.
+  # DNS caches can hold the old address of a replaced pod for 30 seconds.
   minReadySeconds: 45
   selector:
     matchLabels: {app.kubernetes.io/name: cairn, app.kubernetes.io/component: node, cairn/set: metadata}
@@ -115,7 +115,7 @@ spec:
   serviceName: cairn-nodes
   replicas: 3
   podManagementPolicy: Parallel
-  # DNS caches can hold the old address of a replaced pod for 30 seconds, and members that run 0.2.0 depend on DNS.
+  # DNS caches can hold the old address of a replaced pod for 30 seconds.
   minReadySeconds: 45
   selector:
     matchLabels: {app.kubernetes.io/name: cairn, app.kubernetes.io/component: node, cairn/set: storage}

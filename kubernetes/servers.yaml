@@ -44,7 +44,7 @@ spec:
   serviceName: cairn-servers
   replicas: 3
   podManagementPolicy: Parallel
-  # DNS caches can hold the old address of a replaced pod for 30 seconds, and members that run 0.2.0 depend on DNS.
+  # DNS caches can hold the old address of a replaced pod for 30 seconds.
   minReadySeconds: 45
   selector:
     matchLabels: {app.kubernetes.io/name: cairn, app.kubernetes.io/component: gateway, cairn/set: server}

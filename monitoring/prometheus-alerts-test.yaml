@@ -155,16 +155,16 @@ tests:
   - name: a repair does not begin, and the protection is not known
     interval: 1m
     input_series:
-      - {series: 'cairn_disks_away{job="cairn",instance="gateway1",remedy="old_level"}', values: 1x70}
+      - {series: 'cairn_disks_away{job="cairn",instance="gateway1",remedy="no_room"}', values: 1x70}
       - {series: 'cairn_disks_away{job="cairn",instance="gateway1",remedy="maintenance"}', values: 1x70}
       - {series: 'cairn_repair_state_known{job="cairn",instance="gateway1"}', values: 0x70}
     alert_rule_test:
       - eval_time: 20m
         alertname: CairnRepairDoesNotBegin
         exp_alerts:
-          - exp_labels: {severity: warning, job: cairn, remedy: old_level}
+          - exp_labels: {severity: warning, job: cairn, remedy: no_room}
             exp_annotations:
-              summary: "The shards of offline disks are not being rebuilt: old_level."
+              summary: "The shards of offline disks are not being rebuilt: no_room."
               description: "`cairn admin repair` lists the disks and the reason."
               runbook: docs/runbooks/degraded-data.md
       - eval_time: 65m

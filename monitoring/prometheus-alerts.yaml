@@ -138,7 +138,7 @@ groups:
           description: "`cairn admin lost` lists the affected objects. Upload them again, or delete them."
           runbook: docs/runbooks/degraded-data.md
 
-      # Lost data has its own alert. Gateways of 0.2.0 do not report it.
+      # Lost data has its own alert.
       - alert: CairnDataUnreadable
         expr: |
           (

@@ -7,9 +7,12 @@
 //! | [`voters`] | adds and removes voters; the nodes of a cluster start it |
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_maintenance::MaintenanceTasks;
 use cairn_maintenance::leader_task::Runner;
+use cairn_maintenance::replica::Replica as _;
+use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_rpc::{MetadataError, ShardRoutes};
 use tokio::sync::watch;
 
@@ -22,6 +25,9 @@ mod secret_keys;
 pub mod voters;
 
 pub use cairn_maintenance::{garbage, inventory, leases, moves, orders, orphans, placement};
+
+/// How often a replica of an older or a new cluster checks whether the feature level has reached the floor.
+const FLOOR_CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// The background work of the metadata leader.
 #[derive(Debug)]
@@ -46,6 +52,11 @@ impl Planner {
         let secret_keys = Runner::new(metadata.clone(), SecretKeys::new(Arc::clone(&metadata)));
         let mut stopping = stop.clone();
         let all = async {
+            // The tasks rely on the effects that commands have from the floor on.
+            while let Err(error) = reach_floor(&metadata).await {
+                tracing::debug!(%error, "the background work waits for the feature level");
+                metadata.clock().sleep(FLOOR_CHECK_EVERY).await;
+            }
             tokio::join!(
                 tasks.run(stop.clone()),
                 secret_keys.run(stop.clone()),
@@ -76,16 +87,31 @@ impl Planner {
     }
 }
 
+/// Succeeds once this replica has applied at least [`LEVEL_FLOOR`]. A leader raises a lower level.
+///
+/// # Errors
+/// The level is still lower, or the metadata service failed.
+pub async fn reach_floor(metadata: &Metadata) -> Result<(), MetadataError> {
+    let is_reached = || {
+        let cluster = metadata.cluster_applied();
+        cluster.map(|row| row.is_some_and(|row| row.has_level(LEVEL_FLOOR)))
+    };
+    if !is_reached()? && metadata.leadership().is_some() {
+        metadata.raise_level().await?;
+    }
+    is_reached()?.then_some(()).ok_or_else(|| {
+        MetadataError::Unavailable(format!("the feature level is below {LEVEL_FLOOR}"))
+    })
+}
+
 /// Prepares a new cluster for its first secret key, so that none is ever stored in clear text: raises the feature level
-/// and introduces the master key. Does nothing yet if another process holds the level back.
+/// and introduces the master key.
 ///
 /// # Errors
 /// The metadata service failed, or the master key is missing.
 pub async fn secure(metadata: &Arc<Metadata>) -> Result<(), MetadataError> {
     metadata.raise_level().await?;
-    if let Some(keys) = metadata.keys().cloned()
-        && metadata.seals_secrets()?
-    {
+    if let Some(keys) = metadata.keys().cloned() {
         let established = SecretKeys::new(Arc::clone(metadata)).establish(&keys).await;
         established.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
         clear_text::note_check(metadata).await;

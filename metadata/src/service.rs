@@ -413,7 +413,7 @@ fn not_now() -> MetadataError {
     MetadataError::Unavailable("not now".into())
 }
 
-/// The reply to a write that could get a wrong date. Gateways of older releases know this refusal too.
+/// The reply to a write that could get a wrong date.
 fn not_dated(detail: String) -> Reply {
     Reply {
         refusal: Refusal::ClockSuspended.into(),

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use cairn_model::format_version::gateway_level;
 use cairn_model::limits;
 use cairn_wire::metadata::SessionsAnswer;
 use cairn_world::idle::IDLE_ROUND;
@@ -15,7 +14,7 @@ use cairn_world::lock;
 struct Known {
     /// The last call, by the monotonic clock.
     called: Duration,
-    /// The highest level that was reported, or 0. A replica of an older build may have passed a call on without it.
+    /// The highest level that was reported, or 0.
     level: u32,
 }
 
@@ -68,10 +67,7 @@ impl Sessions {
     pub(crate) fn oldest_gateway(&self, open: &[u64]) -> Option<(u32, u64)> {
         let known = self.known();
         let level = |session: &u64| known.get(session).map_or(0, |known| known.level);
-        let levels = open.iter().map(|session| (level(session), *session));
-        levels
-            .map(|(level, session)| (gateway_level(level), session))
-            .min()
+        open.iter().map(|session| (level(session), *session)).min()
     }
 
     /// Forgets all calls. A new leader does this, so that every session has its full time again.
@@ -116,12 +112,12 @@ mod tests {
         calls.note(&[1], 5, SECOND);
         calls.note(&[2], 4, SECOND);
         assert_eq!(calls.oldest_gateway(&[1, 2]), Some((4, 2)));
-        assert_eq!(calls.oldest_gateway(&[1, 2, 3]), Some((3, 3)));
+        assert_eq!(calls.oldest_gateway(&[1, 2, 3]), Some((0, 3)));
         // A command reports no level, and the answer may be older than the session.
         calls.note(&[1, 2], 0, 2 * SECOND);
         assert!(calls.silent(&sessions(&[1], 1), 2 * SECOND).is_empty());
         assert_eq!(calls.oldest_gateway(&[1, 2]), Some((4, 2)));
         calls.silent(&sessions(&[1], 2), 2 * SECOND);
-        assert_eq!(calls.oldest_gateway(&[1, 2]), Some((3, 2)));
+        assert_eq!(calls.oldest_gateway(&[1, 2]), Some((0, 2)));
     }
 }

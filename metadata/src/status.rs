@@ -163,7 +163,7 @@ impl Reports {
         self.by_disk(|status| status.ready.then(|| status.kind()))
     }
 
-    /// The room of the disks that are ready and have reported lately. Release 0.1.0 reports none.
+    /// The room of the disks that are ready and have reported lately.
     pub(crate) fn rooms(&self, now: Duration) -> BTreeMap<Bytes, ReportedRoom> {
         let all = self.all();
         let recent = (all.values()).filter(|report| report.silent_for(now) < GRACE);

@@ -297,15 +297,17 @@ async fn prepare(
         settings,
     )
     .await?;
+    directories.note_founded()?;
+    let checked = metadata.check_key(true);
+    checked.map_err(|error| master_key::refusal(error, &directories.paths))?;
+    // An older release cannot open the store afterwards, so the refusals come first.
+    startup_calls::reach_floor(metadata).await?;
     parts.standalone().settle_counters().await;
     if settings.machine.advertised.is_none() && planned.is_none() {
         let cluster = startup_calls::cluster(metadata).await?;
         outdated_options::warn(&cluster, settings.coding, settings.domain);
         parts.tell_survival(settings.notify).await?;
     }
-    directories.note_founded()?;
-    let checked = metadata.check_key(true);
-    checked.map_err(|error| master_key::refusal(error, &directories.paths))?;
     secure(&parts.metadata).await?;
     startup_calls::end_sessions(metadata).await?;
     let entropy = world.entropy.as_ref();

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use cairn_boxed::boxed;
 use cairn_model::DiskId;
-use cairn_model::format_version::LEVEL_OF_ROLLBACK_COUNTERS;
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
@@ -28,8 +27,8 @@ use cairn_wire::rollbacks::{Counter, DISKS_PER_ENTRY, disks_in};
 use cairn_world::Clock;
 use futures_util::future::{join_all, select_all};
 
+use crate::StorageNode;
 use crate::volume::Volume;
-use crate::{StorageNode, upkeep};
 use tracker::Step;
 
 /// The pause after the first advance of a burst of writes, and after a failure.
@@ -107,13 +106,6 @@ async fn compare(
     clock: &dyn Clock,
 ) -> Result<Outcome, MetadataError> {
     let mut outcome = Outcome::default();
-    // Voters of an older release do not know the query.
-    let has_counter = |volume: &Arc<Volume>| volume.tracker().has_counter();
-    if !storage.volumes().iter().any(has_counter)
-        && upkeep::cluster(metadata).await?.feature_level < LEVEL_OF_ROLLBACK_COUNTERS
-    {
-        return Ok(outcome);
-    }
     for volume in storage.volumes() {
         volume.note_writes();
     }
@@ -127,7 +119,7 @@ async fn compare(
         let (command, mut saves) = plan(storage, &answer);
         saves.retain(|(disk, _)| !failed.contains(disk));
         let is_empty = command.counters.is_empty() && command.ahead.is_empty();
-        if answer.feature_level < LEVEL_OF_ROLLBACK_COUNTERS || is_empty && saves.is_empty() {
+        if is_empty && saves.is_empty() {
             break;
         }
         outcome.has_advanced = true;

@@ -115,7 +115,6 @@ impl Cluster {
             snapshot_entries: 50 + random.below(800),
             log_kept: 10 + random.below(100),
             journal_segment: (512 << 10) << random.below(2),
-            level: FEATURE_LEVEL,
         };
         Self {
             network,

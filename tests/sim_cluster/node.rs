@@ -7,14 +7,13 @@ use std::time::Duration;
 use cairn_membership::{Peers, REFRESH_EVERY, register};
 use cairn_metadata::keys::Keys;
 use cairn_metadata::planner::voters;
-use cairn_metadata::raft::{Applied, ApplyError, Committed, RaftHost, RaftSettings, StateMachine};
+use cairn_metadata::raft::{RaftHost, RaftSettings};
 use cairn_metadata::{Metadata, Planner};
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::MetadataService;
 use cairn_storage_node::{
     DiskSource, Progress, Rebuilder, Settings as StorageSettings, StorageNode, upkeep,
 };
-use cairn_store::View;
 use cairn_world::sim::SimEntropy;
 use cairn_world::{Clock, Disk, Entropy, IdleClock};
 use tokio::sync::watch;
@@ -43,27 +42,6 @@ pub(crate) struct VoterTuning {
     pub(crate) snapshot_entries: u64,
     pub(crate) log_kept: u64,
     pub(crate) journal_segment: u64,
-    /// The highest feature level that they admit to know.
-    pub(crate) level: u32,
-}
-
-/// The state machine of the product, which keeps the cluster at or below a feature level.
-struct LimitedMachine {
-    level: u32,
-}
-
-impl StateMachine for LimitedMachine {
-    fn apply(&mut self, view: &dyn View, entries: &[Committed]) -> Result<Applied, ApplyError> {
-        cairn_metadata::Machine.apply(view, entries)
-    }
-
-    fn level(&self) -> u32 {
-        self.level
-    }
-
-    fn reset(&mut self, view: &dyn View) -> Result<(), ApplyError> {
-        cairn_metadata::Machine.reset(view)
-    }
 }
 
 /// A running node.
@@ -106,9 +84,7 @@ impl Node {
                     Arc::clone(&clock),
                     Arc::clone(&entropy),
                     Arc::new(voter.stores.clone()),
-                    Box::new(LimitedMachine {
-                        level: tuning.level,
-                    }),
+                    Box::new(cairn_metadata::Machine),
                     Arc::new(lines),
                 );
                 let host = host.await.map_err(|error| error.to_string())?;

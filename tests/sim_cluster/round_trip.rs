@@ -1,7 +1,7 @@
 //! Tests slots that leave their disks and return. A move takes longer than most storms last, so this happens in few of them.
 //!
 //! ```text
-//!   a machine joins ── (the cluster is upgraded) ── its disk leaves, so the slots return ── the disk stays after all
+//!   a machine joins ── its disk leaves, so the slots return ── the disk stays after all
 //!        ── another node is away until its disk is being emptied ── it returns
 //! ```
 //!
@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_model::DiskId;
-use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_GROWTH};
 use cairn_model::limits::{REPAIR_BEGIN_AFTER_MS_MIN, REPAIR_RATE_MIN};
 use cairn_tests::simulated::transport::Transport;
 use cairn_wire::metadata::ClusterAnswer;
@@ -34,16 +33,6 @@ const PATIENCE: Duration = Duration::from_secs(20 * 60);
 /// Whether the run of this seed begins with the test.
 pub(crate) const fn is_drawn(seed: u64) -> bool {
     seed % EVERY == 1
-}
-
-/// The feature level that the voters know at first. Below the present one, moves leave their shards behind and no chunk is
-/// in the index by incarnation.
-pub(crate) fn first_level(seed: u64) -> u32 {
-    if SeededRng::new(seed ^ 0x1E).chance(1, 2) {
-        LEVEL_OF_GROWTH - 1
-    } else {
-        FEATURE_LEVEL
-    }
 }
 
 struct RoundTrip<'a> {
@@ -94,16 +83,6 @@ impl RoundTrip<'_> {
         let disk = self.disk_of(id)?;
         let has_moved = |view: &ClusterAnswer| has_slots(view, disk) && view.moves.is_empty();
         self.until("slots have moved", has_moved).await?;
-        if self.cluster.tuning.level < FEATURE_LEVEL {
-            self.cluster.tuning.level = FEATURE_LEVEL;
-            for voter in 1..=VOTERS {
-                self.cluster.stop(voter).await;
-                self.cluster.start(voter).await?;
-                self.tick().await?;
-            }
-        }
-        self.until("the chunks are indexed", |view| view.is_indexed)
-            .await?;
         // The releases of some runs are not executed before the slots begin to return.
         let is_held = self.random.chance(1, 3);
         self.cluster.network.hold_releases(is_held);

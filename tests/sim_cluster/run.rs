@@ -174,9 +174,6 @@ async fn drive(
     let is_general = options.focus().is_none();
     let has_storms = is_general && options.rounds != 0 && !options.calm;
     let has_round_trip = stage.focus.moves || (has_storms && round_trip::is_drawn(options.seed));
-    if has_round_trip {
-        cluster.tuning.level = round_trip::first_level(options.seed);
-    }
     cluster.create().await?;
     let transport: Arc<dyn Transport> = Arc::new(Clients {
         gateways: Arc::clone(&cluster.gateways),
@@ -292,7 +289,7 @@ async fn serve(
         if stage.has_violations() {
             return Ok(());
         }
-        let may_restore = !stage.changes_codings();
+        let may_restore = !stage.changes_codings() && !options.brief;
         if may_restore && (stage.focus.restore || options.restore || restoring.chance(1, 5)) {
             // The bugs of a restore need garbage, which is deleted while slots move.
             let has_moves = !stage.focus.restore && restoring.chance(2, 3);
@@ -305,7 +302,7 @@ async fn serve(
         stage.note(look::healed(cluster).await?);
         stage.note(look::bounds(cluster).await?);
         stage.note(std::mem::take(&mut faults.violations));
-        if stage.is_over() {
+        if stage.is_over() || options.brief {
             return Ok(());
         }
         if rng.chance(1, 3) || stage.focus.calm {

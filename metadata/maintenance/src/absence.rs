@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{DiskId, limits};
 use cairn_placement::PartitionTable;
 use cairn_wire::metadata::{AnnounceMaintenance, AwayDisk, ClusterAnswer, Disk, Node, Remedy};
@@ -147,9 +146,7 @@ impl<'a> AbsenceFacts<'a> {
                 && !self.seats.is_gone(other)
                 && !replaced.contains(&other)
         };
-        let remedy = if self.cluster.feature_level < LEVEL_OF_GROWTH {
-            Remedy::OldLevel
-        } else if wait_ms == u64::MAX {
+        let remedy = if wait_ms == u64::MAX {
             Remedy::SwitchedOff
         } else if is_announced {
             Remedy::Maintenance

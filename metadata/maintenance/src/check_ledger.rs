@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_CHECK_POSITIONS;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation, limits};
 use cairn_wire::metadata::entry::Command;
@@ -133,14 +132,7 @@ impl CheckLedger {
             return Ok(());
         }
         let now = self.metadata.clock().monotonic();
-        let is_due =
-            now >= *self.due.get_or_insert(now + STORE_AFTER) || buggify("check-stored-early");
-        if is_due
-            && self
-                .metadata
-                .cluster_applied()?
-                .is_some_and(|row| row.has_level(LEVEL_OF_CHECK_POSITIONS))
-        {
+        if now >= *self.due.get_or_insert(now + STORE_AFTER) || buggify("check-stored-early") {
             self.store().await?;
         }
         Ok(())

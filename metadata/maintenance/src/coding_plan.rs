@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::{Coding, DiskId, limits};
 use cairn_placement::capacity::{DiskSpace, DiskUse, StoreCapacity, TableShape};
 use cairn_placement::{Candidate, DomainLevel, ShardSpread, amounts, first_table};
@@ -25,8 +24,6 @@ pub struct PlanFacts {
     pub totals: Vec<ChunkTotal>,
     /// The state of the disks.
     pub health: HealthMap,
-    /// The kinds that the nodes have reported.
-    pub reported: BTreeMap<DiskId, DiskKind>,
     /// The chunks that are due, and the present capacity of the disks.
     pub recoding: RecodingInputs,
 }
@@ -111,14 +108,7 @@ impl PlanFacts {
 
     fn check_cluster(&self, class: &str) -> Result<(), String> {
         let cluster = &self.cluster;
-        let is_old = |disk: &DiskId| self.reported.get(disk) == Some(&DiskKind::Any);
-        if let Some(disk) = placement::staying(cluster).into_iter().find(is_old) {
-            return Err(format!(
-                "the node of disk {disk} runs an older release. Upgrade it first"
-            ));
-        }
-        let may_found = class == STANDARD && cluster.feature_level >= LEVEL_OF_ISOLATION;
-        let refusal = if cluster.partitions.is_empty() && !may_found {
+        let refusal = if cluster.partitions.is_empty() && class != STANDARD {
             "the cluster still waits for the disks of its first coding"
         } else if cluster.frozen_since != 0 {
             "the check after the restore has not ended"

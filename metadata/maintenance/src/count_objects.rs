@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_rpc::MetadataError;
 use cairn_state::query::{self, Uncounted};
 use cairn_wire::metadata::CountUsage;
@@ -45,7 +44,7 @@ impl LeaderTask for CountObjects {
             self.metadata.propose(0, 0, command).await?;
             return Ok(PAUSE);
         }
-        if self.is_done || !cluster.has_level(LEVEL_OF_VERSIONS) {
+        if self.is_done {
             return Ok(Self::POLL);
         }
         match self.next().await? {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_model::TimedVersion;
-use cairn_model::format_version::LEVEL_OF_GATEWAYS;
+use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_rpc::MetadataError;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{RaiseLevel, Refusal};
@@ -61,17 +61,12 @@ impl Level {
         let sessions = metadata.sessions().await?;
         let oldest = metadata.oldest_gateway(&sessions.open);
         let older = oldest.filter(|(level, _)| *level < members);
-        let level = older.map_or(members, |(level, _)| level);
+        // Releases below the floor are refused, so a silent member or gateway can only come back with a later release.
+        let level = older.map_or(members, |(level, _)| level).max(LEVEL_FLOOR);
         if level > self.reached {
-            // Older builds must read the same entry as before.
-            let last_session = if level >= LEVEL_OF_GATEWAYS {
-                sessions.last
-            } else {
-                0
-            };
             let command = Command::RaiseLevel(RaiseLevel {
                 level,
-                last_session,
+                last_session: sessions.last,
                 site: draw_site(metadata.entropy()),
             });
             let reply = metadata.propose(0, 0, command).await?;

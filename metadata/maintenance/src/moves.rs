@@ -13,7 +13,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_REDIRECTED_MOVES;
 use cairn_model::incarnation::{partition_number, pool_of};
 use cairn_model::{DiskId, limits};
 use cairn_placement::{
@@ -178,7 +177,7 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
         moves: mut planned,
         error,
     } = needed_with(cluster, seats, |slot| {
-        if can_redirect(cluster, seats, slot) {
+        if can_redirect(seats, slot) {
             Slot::at(slot.current)
         } else {
             slot
@@ -295,9 +294,8 @@ fn is_online(seats: &Seats, partition: u32) -> bool {
         .is_some_and(|row| row.disks().all(works))
 }
 
-fn can_redirect(cluster: &ClusterAnswer, seats: &Seats, slot: Slot) -> bool {
-    cluster.feature_level >= LEVEL_OF_REDIRECTED_MOVES
-        && slot.read_disks().all(|disk| seats.absent.contains(&disk))
+fn can_redirect(seats: &Seats, slot: Slot) -> bool {
+    slot.read_disks().all(|disk| seats.absent.contains(&disk))
 }
 
 /// Begins a move, or ends the releases that keep the partition off its next disk.

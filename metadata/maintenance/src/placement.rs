@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::{LEVEL_OF_GROWTH, LEVEL_OF_ISOLATION};
 use cairn_model::{Coding, DiskId, NodeId, limits};
 use cairn_placement::{
     Candidate, DomainLevel, PartitionRow, PartitionTable, PlacementError, PoolTables, ShardSpread,
@@ -77,10 +76,7 @@ pub fn first(cluster: &ClusterAnswer) -> Result<Option<PlaceTable>, PlacementErr
     let view = candidates(cluster);
     let seed = seed(&cluster.cluster);
     // Without a spread that fits, the attempt with one shard in each domain says what is missing.
-    let spread = match founding::first_spread(&view, level, coding) {
-        Ok(spread) if cluster.feature_level >= LEVEL_OF_ISOLATION => spread,
-        _ => level.into(),
-    };
+    let spread = founding::first_spread(&view, level, coding).unwrap_or(level.into());
     let table = first_table(&view, spread, cluster.partition_bits, coding.shards(), seed)?;
     Ok(encode(cluster, &table).map(|table| PlaceTable {
         shards_per_domain: match spread.per_domain {
@@ -162,13 +158,15 @@ pub(super) fn spread(rule: &PoolRule) -> Option<ShardSpread> {
     })
 }
 
-/// Whether the sizes are known of all disks that take data. Below [`LEVEL_OF_GROWTH`] no size is awaited.
+/// Whether the sizes are known of all disks that take data.
 #[must_use]
 pub fn is_weighed(cluster: &ClusterAnswer) -> bool {
     let mut settled = emptied(cluster);
     settled.extend(cluster.rooms.iter().map(|room| &room.disk));
-    cluster.feature_level < LEVEL_OF_GROWTH
-        || (cluster.disks.iter()).all(|member| settled.contains(&member.disk))
+    cluster
+        .disks
+        .iter()
+        .all(|member| settled.contains(&member.disk))
 }
 
 /// The disks that take no data.

@@ -47,7 +47,6 @@ fn store() -> PlanFacts {
         cluster,
         totals: Vec::new(),
         health: health.collect(),
-        reported: BTreeMap::new(),
         recoding: Default::default(),
     }
 }
@@ -196,8 +195,6 @@ fn a_plan_that_the_disks_do_not_allow_names_the_cause() {
         .health
         .insert(id(5), DiskHealth::Silent(Duration::from_secs(20)));
     refuses(&facts, standard("4+2"), "is offline");
-    facts.reported.insert(id(6), DiskKind::Any);
-    refuses(&facts, standard("4+2"), "older release");
 }
 
 #[test]

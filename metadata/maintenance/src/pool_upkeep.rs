@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_POOLS;
 use cairn_model::incarnation::partition_number;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Incarnation, limits};
@@ -68,8 +67,7 @@ impl LeaderTask for PoolUpkeep {
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {
-        let cluster = self.metadata.cluster_applied()?;
-        let Some(cluster) = cluster.filter(|cluster| cluster.has_level(LEVEL_OF_POOLS)) else {
+        let Some(cluster) = self.metadata.cluster_applied()? else {
             return Ok(Self::POLL);
         };
         self.store_kinds(&cluster).await?;

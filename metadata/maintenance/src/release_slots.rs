@@ -15,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{DiskId, Incarnation, limits};
 use cairn_placement::PoolTables;
 use cairn_rpc::{MetadataError, ShardError, ShardFound, ShardRelease, ShardRoutes};
@@ -122,7 +121,7 @@ impl LeaderTask for ReleaseSlots {
             self.disks.is_reachable(*disk) && !is_away
         });
         // After a restore the rows may be older than the disks, and a stray shard may be the only one.
-        let is_allowed = cluster.feature_level >= LEVEL_OF_GROWTH && cluster.frozen_since == 0;
+        let is_allowed = cluster.frozen_since == 0;
         let Some(seats) = Seats::read(&cluster, reachable).filter(|_| is_allowed) else {
             self.start_over();
             return Ok(Self::POLL);

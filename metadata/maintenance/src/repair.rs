@@ -185,7 +185,7 @@ impl Repair {
             self.clock.note_activity();
             return Ok(false);
         };
-        let repaired = self.repair_page(&cluster, &seats, budget).await?;
+        let repaired = self.repair_page(&seats, budget).await?;
         let may_copy = moves::may_copy(&cluster, &moving, &seats);
         let copied = may_copy && self.continue_pass(&seats, &moving, budget).await?;
         self.show_progress();

@@ -11,7 +11,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Coding, DiskId, limits};
 use cairn_placement::{PartitionRow, ShardState, Slot, Writable};
@@ -111,10 +110,6 @@ pub fn refuse_at_once(cluster: &ClusterAnswer, node: u64) -> Option<StopAnswer> 
         )
     } else if peers_in(cluster, node, Role::Gateway).is_some_and(|all| all.len() == 1) {
         "The node is the only gateway, so clients cannot reach the store without it.".to_owned()
-    } else if cluster.feature_level < LEVEL_OF_ISOLATION {
-        format!(
-            "The check needs feature level {LEVEL_OF_ISOLATION}. Until the upgrade is complete, stop a node only if `cairn admin cluster` and `cairn admin repair` print no warning."
-        )
     } else {
         return None;
     };

@@ -19,7 +19,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::{LEVEL_OF_COMPRESSION, LEVEL_OF_POOLS};
 use cairn_model::{DiskId, limits};
 use cairn_rpc::{ShardRoutes, StoredForm};
 use cairn_state::keyspace::chunk_index::ChunkTotal;
@@ -177,10 +176,9 @@ impl SuccessorSearch {
     }
 
     async fn inspect_batch(&mut self, cluster: &ClusterAnswer) -> Result<(), StepError> {
-        if cluster.feature_level < LEVEL_OF_POOLS || !cluster.is_indexed {
-            return Err(StepError::Failed(format!(
-                "chunks were written again after the backup. Adopting them waits for feature level {LEVEL_OF_POOLS}, and until all chunks are counted"
-            )));
+        if !cluster.is_indexed {
+            let why = "chunks were written again after the backup. Adopting them waits until all chunks are counted";
+            return Err(StepError::Failed(why.to_owned()));
         }
         let batch = self.next_batch(cluster);
         let inspector = ChunkInspector::new(&self.routes, cluster);
@@ -344,12 +342,6 @@ impl SuccessorSearch {
         let successors: Vec<Successor> = verified.collect();
         if successors.is_empty() {
             return Ok(());
-        }
-        let is_compressed = |one: &Successor| !one.frame_ends.is_empty();
-        if cluster.feature_level < LEVEL_OF_COMPRESSION && successors.iter().any(is_compressed) {
-            return Err(StepError::Failed(format!(
-                "chunks were compressed after the backup. Adopting them waits for feature level {LEVEL_OF_COMPRESSION}"
-            )));
         }
         // After the freeze, a pool that is given up is closed whenever it is empty.
         for stored in self.survey.proven.clone() {

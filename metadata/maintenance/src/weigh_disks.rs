@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_state::keyspace::cluster::ClusterRow;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{self as wire, DiskRoom};
@@ -95,9 +94,6 @@ impl Scales {
         reported: &BTreeMap<Bytes, ReportedRoom>,
         now: Duration,
     ) -> Option<Vec<DiskRoom>> {
-        if !cluster.has_level(LEVEL_OF_GROWTH) {
-            return None;
-        }
         let readings = readings(cluster, reported);
         if readings.iter().all(|reading| reading.stored.is_some()) {
             if is_in_proportion(&readings) {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use cairn_model::format_version::LEVEL_OF_GATEWAYS;
+use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_state::query;
 use cairn_world::lock;
 
@@ -108,10 +108,10 @@ impl RaftHost {
         let (me, now) = (inner.settings.node_id, inner.clock.monotonic());
         let gateways = &inner.gateways;
         let waits = inner.settings.delays_level && gateways.may_miss_one(now);
-        // The gateways of a new cluster are not in use yet. Its level must rise before the first secret key is stored.
+        // The gateways of a new cluster are not in use yet.
         let waits = waits && query::has_accounts(self.stale_view().as_ref()).unwrap_or(true);
         let level = if waits {
-            gateways.build_level.min(LEVEL_OF_GATEWAYS - 1)
+            LEVEL_FLOOR
         } else {
             gateways.build_level
         };

@@ -147,7 +147,6 @@ impl Metadata {
         let facts = PlanFacts {
             health: self.proven_health(&cluster.disks).await,
             totals: self.totals().await?,
-            reported: self.reported_kinds(),
             recoding: self.recoding_inputs(self.due_chunks().await?),
             cluster,
         };

@@ -2,8 +2,8 @@
 
 use super::cluster::{Cluster, member, pause, run};
 use cairn_metadata::raft::{Applied, ApplyError, Committed, MembershipError, StateMachine};
-use cairn_metadata::{Machine, Metadata, Planner};
-use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_GATEWAYS};
+use cairn_metadata::{Machine, Metadata, Planner, planner};
+use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_FLOOR};
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::quic::OlderGateways;
 use cairn_rpc::{DiskRoute, MetadataError, MetadataService};
@@ -114,7 +114,7 @@ fn the_level_waits_for_the_gateways_of_all_open_sessions() {
         metadata.propose(0, 0, init()).await.unwrap();
         let old = begin(&metadata, 0).await.number;
         let new = begin(&metadata, FEATURE_LEVEL).await.number;
-        let before = LEVEL_OF_GATEWAYS - 1;
+        let before = LEVEL_FLOOR;
         assert_eq!(
             raise(&metadata).await,
             before,
@@ -148,7 +148,7 @@ fn the_level_waits_for_an_older_gateway_that_has_no_session() {
         let called = cluster.followers()[0];
         let clock = Arc::new(cluster.clocks[&called].clone());
         let replica = Metadata::new(cluster.hosts[&called].clone(), clock);
-        let before = LEVEL_OF_GATEWAYS - 1;
+        let before = LEVEL_FLOOR;
         replica.note_gateway(NodeId(9), before);
         drop(replica);
         pause(500).await;
@@ -190,7 +190,7 @@ fn a_new_leader_raises_the_level_only_after_all_gateways_can_have_called_it() {
         for command in [init(), alice()] {
             metadata.propose(0, 0, command).await.unwrap();
         }
-        let before = LEVEL_OF_GATEWAYS - 1;
+        let before = LEVEL_FLOOR;
         metadata.note_gateway(NodeId(9), before);
         assert_eq!(raise(&metadata).await, before);
         drop(metadata);
@@ -207,6 +207,32 @@ fn a_new_leader_raises_the_level_only_after_all_gateways_can_have_called_it() {
         assert_eq!(cluster.raised().await, before);
         pause(10_000).await;
         assert_eq!(cluster.raised().await, FEATURE_LEVEL);
+    });
+}
+
+/// After an upgrade with all processes stopped, the sessions of the old gateways are still open.
+#[test]
+fn an_older_cluster_rises_to_the_floor_at_once_and_without_a_dead_voter() {
+    run(async {
+        let mut cluster = Cluster::new(76);
+        for id in 1..=3 {
+            cluster.add_machine(id);
+            let machine = cluster.machines.get_mut(&id).unwrap();
+            machine.settings.delays_level = true;
+            cluster.start_with(id, Box::new(Machine)).await;
+        }
+        cluster.initialize(3).await;
+        let metadata = cluster.metadata().await;
+        for command in [init(), alice()] {
+            metadata.propose(0, 0, command).await.unwrap();
+        }
+        let abandoned = begin(&metadata, 0).await.number;
+        cluster.exchange.disconnect(cluster.followers()[0]);
+        pause(6_000).await;
+        planner::reach_floor(&metadata).await.unwrap();
+        metadata.propose(0, 0, end(abandoned)).await.unwrap();
+        pause(60_000).await;
+        assert_eq!(cluster.raised().await, LEVEL_FLOOR);
     });
 }
 

@@ -6,7 +6,6 @@ use cairn_host::Fatal;
 use cairn_identity::users::{KeyHistory, ROOT};
 use cairn_keys::{DataKey, open_user, seal_encryption_key, seal_user};
 use cairn_membership::startup_calls::{self, ask, command};
-use cairn_model::format_version::LEVEL_OF_ENCRYPTION;
 use cairn_model::typed;
 use cairn_rpc::MetadataService;
 use cairn_wire::metadata::answer::Answer as Kind;
@@ -104,7 +103,7 @@ async fn open(metadata: &dyn MetadataService, user: &mut User) -> Result<KeyHist
     let master = if user.sealed_secret.is_empty() {
         None
     } else {
-        startup_calls::master_key(metadata).await?
+        Some(startup_calls::master_key(metadata).await?)
     };
     if let Some(key) = &master {
         open_user(key, user).map_err(|error| Fatal::new(&user.access_key, error))?;
@@ -152,7 +151,7 @@ async fn apply_user(
 ) -> Result<(), Fatal> {
     let mut history = match &mut stored {
         Some(stored) => open(metadata, stored).await?,
-        None => KeyHistory::read(&[], startup_calls::master_key(metadata).await?),
+        None => KeyHistory::read(&[], Some(startup_calls::master_key(metadata).await?)),
     };
     let was_applied = history.contains(&declared.access_key, &declared.secret_key);
     history.add_declared(&declared.access_key, &declared.secret_key);
@@ -260,14 +259,6 @@ async fn ensure_kms_key(
     id: &str,
     entropy: &dyn Entropy,
 ) -> Result<(), Fatal> {
-    if startup_calls::cluster(metadata).await?.feature_level < LEVEL_OF_ENCRYPTION {
-        tracing::warn!(
-            key = id,
-            "a KMS key of the bootstrap file can only be created at a later start, because the build of another \
-             process is older"
-        );
-        return Ok(());
-    }
     let query = GetEncryptionKeys {
         id: id.to_owned(),
         ..GetEncryptionKeys::default()
@@ -278,9 +269,7 @@ async fn ensure_kms_key(
     if !found.keys.is_empty() {
         return Ok(());
     }
-    let Some(master) = startup_calls::master_key(metadata).await? else {
-        return Err(Fatal::new("metadata", "the cluster has no master key"));
-    };
+    let master = startup_calls::master_key(metadata).await?;
     let material = DataKey::generate(entropy);
     let sealed = seal_encryption_key(&master, id, 1, &material, entropy);
     let version = KeyVersion {
@@ -332,9 +321,8 @@ async fn ensure(
             return Ok(());
         }
     }
-    if let Some(key) = startup_calls::master_key(metadata).await? {
-        seal_user(&key, &mut user, entropy).map_err(|error| Fatal::new("master key", error))?;
-    }
+    let key = startup_calls::master_key(metadata).await?;
+    seal_user(&key, &mut user, entropy).map_err(|error| Fatal::new("master key", error))?;
     if !user.root {
         // An account that exists keeps its number.
         user.number = cairn_model::account_number(entropy.next_u64());

@@ -58,8 +58,6 @@ enum AddressCheck {
     NoAnswer,
     /// Those that answer do not count this process as a member.
     Refused,
-    /// Only members of 0.2.0 or older have answered.
-    Unsupported,
     Unreached,
     Reached,
 }
@@ -70,7 +68,7 @@ impl AddressCheck {
         match self {
             Self::NoAnswer | Self::Refused => !reaches_others,
             Self::Unreached => false,
-            Self::Unsupported | Self::Reached => true,
+            Self::Reached => true,
         }
     }
 }
@@ -316,8 +314,7 @@ impl Locator {
         }
         let peer = network.endpoint.peer(node, &[&address]);
         let announced = match peer.announce(&self.address, ANNOUNCE_WITHIN).await {
-            Ok(Some(announced)) => announced,
-            Ok(None) => return AddressCheck::Unsupported,
+            Ok(announced) => announced,
             Err(error) => {
                 tracing::debug!(address, %error, "a member did not answer the announcement");
                 return AddressCheck::NoAnswer;
@@ -435,14 +432,13 @@ mod tests {
 
     #[test]
     fn an_address_is_committed_unless_a_member_could_check_it_and_has_not_reached_it() {
-        use AddressCheck::{NoAnswer, Reached, Unreached, Unsupported};
+        use AddressCheck::{NoAnswer, Reached, Unreached};
         let allowed = |answers: &[AddressCheck], reaches_others| {
             let best = answers.iter().copied().max().unwrap_or_default();
             best.allows_move(reaches_others)
         };
         assert!(allowed(&[Unreached, Reached, NoAnswer], true));
-        assert!(allowed(&[Unsupported, NoAnswer], true));
-        assert!(!allowed(&[Unsupported, Unreached], true));
+        assert!(!allowed(&[NoAnswer, Unreached], true));
         assert!(!allowed(&[Unreached], false));
         assert!(!allowed(&[NoAnswer], true));
         assert!(allowed(&[], false));
@@ -450,10 +446,10 @@ mod tests {
 
     #[test]
     fn a_process_counts_as_refused_unless_as_many_members_accept_it() {
-        use AddressCheck::{NoAnswer, Reached, Refused, Unsupported};
+        use AddressCheck::{NoAnswer, Reached, Refused};
         assert!(is_refused(&[Refused, NoAnswer]));
         assert!(is_refused(&[Refused, Reached, Refused]));
-        assert!(!is_refused(&[Refused, Unsupported]));
+        assert!(!is_refused(&[Refused, Reached]));
         assert!(!is_refused(&[NoAnswer, NoAnswer]));
     }
 }

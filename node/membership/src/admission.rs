@@ -8,6 +8,7 @@ use cairn_digest::Sha256;
 use cairn_dirs::growth::{Scheme, SchemeChoice, disks_by_node};
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
+use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_rpc::quic::join::{Admission, Applicant, PeerResponder};
 use cairn_rpc::quic::{ClusterCa, PublicKey, Role, Roles};
 use cairn_rpc::{MetadataError, MetadataService};
@@ -20,9 +21,6 @@ use super::{Inviter, returning};
 use crate::startup_calls;
 
 const OTHER_MASTER_KEY: &str = "this is not the master key of the cluster. Give --master-key-file or CAIRN_MASTER_KEY the key of the other members, or leave the key out if they are started without one";
-
-/// The highest feature level of the releases that do not name their level when they join.
-const UNREPORTED_LEVEL: u32 = 25;
 
 /// The voter's side of a join. The leader decides, and every voter can sign the certificate.
 #[derive(Debug)]
@@ -76,9 +74,10 @@ fn judge(refusal: Refusal, detail: &str) -> Result<(), NotAdmitted> {
     }
 }
 
-/// Refuses a voter that could not apply the log. It would get its vote, stop, and leave a small cluster without a majority.
-fn check_voter_level(reported: u32, cluster_level: u32) -> Result<(), NotAdmitted> {
-    if reported.max(UNREPORTED_LEVEL) >= cluster_level {
+/// Refuses a release that is too old for the cluster. A voter that cannot apply the log would get its vote, stop, and leave a
+/// small cluster without a majority.
+fn check_level(reported: u32, needed: u32) -> Result<(), NotAdmitted> {
+    if reported >= needed {
         return Ok(());
     }
     Err(refused(
@@ -151,10 +150,13 @@ impl Admission for VoterAdmission {
         let (Some(metadata), Some(peers)) = (self.metadata.get(), self.peers.get()) else {
             return Err(later("it is starting"));
         };
-        if roles.has(Role::MetadataVoter) {
+        let needed = if roles.has(Role::MetadataVoter) {
             let cluster = startup_calls::cluster(metadata.as_ref()).await;
-            check_voter_level(join.feature_level, cluster.map_err(later)?.feature_level)?;
-        }
+            cluster.map_err(later)?.feature_level
+        } else {
+            LEVEL_FLOOR
+        };
+        check_level(join.feature_level, needed)?;
         let granted =
             returning::grant_token(metadata.as_ref(), &self.authority, &node, &join.secret);
         granted.await.map_err(later)?;
@@ -234,16 +236,10 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_must_support_the_level_of_the_cluster() {
-        for (reported, cluster_level) in [(0, 19), (0, 25), (26, 25), (26, 26)] {
-            assert_eq!(check_voter_level(reported, cluster_level), Ok(()));
-        }
-        for (reported, cluster_level) in [(0, 26), (26, 27)] {
-            assert!(
-                !check_voter_level(reported, cluster_level)
-                    .unwrap_err()
-                    .later
-            );
+    fn a_release_that_is_too_old_is_refused_for_good() {
+        assert_eq!(check_level(LEVEL_FLOOR, LEVEL_FLOOR), Ok(()));
+        for reported in [0, LEVEL_FLOOR - 1] {
+            assert!(!check_level(reported, LEVEL_FLOOR).unwrap_err().later);
         }
     }
 

@@ -14,6 +14,7 @@
 //!   peers          the calls to the other members: quic in Cairn, a simulated network in the simulated cluster
 //!   links          finds broken links, and whether anybody can call this process
 //!   clients        the cluster's metadata and disks, each call sent to the right member
+//!   floor_gate     holds back calls to the metadata until an older store has been upgraded
 //!   cluster_clock  the time of the voters, for a process whose own clock is wrong
 //!   startup_calls  calls to the metadata that wait for a leader
 //!   farewell       the last heartbeat
@@ -26,6 +27,7 @@ mod clones;
 mod cluster_clock;
 pub mod discovery;
 mod farewell;
+mod floor_gate;
 mod invitation;
 mod joining;
 mod links;
@@ -60,6 +62,7 @@ use links::Links;
 pub use addresses::Locator;
 pub use admission::{VoterAdmission, digest};
 pub use clients::{DiskClients, LateDiskClients};
+pub use floor_gate::FloorGate;
 pub use invitation::Inviter;
 pub use joining::{IfUnreached, NewMachine, Newcomer, join};
 pub use members::Members;
@@ -138,6 +141,7 @@ impl Member {
         let links = Links::new(
             Arc::clone(&pool),
             Arc::clone(&members),
+            Arc::clone(&resources),
             Arc::clone(&world.clock),
         );
         let links = Arc::new(links);
@@ -156,7 +160,7 @@ impl Member {
         Ok(Self {
             node,
             node_dir,
-            metadata: Arc::new(peers.metadata(own)),
+            metadata: Arc::new(FloorGate::new(peers.metadata(own))),
             peers,
             pool,
             links,

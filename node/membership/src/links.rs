@@ -1,13 +1,14 @@
 //! Judges the network between this process and the other members by the calls that arrive in each direction.
 //!
-//! A member that is offline causes neither of the two faults: no relay reaches it, and it answers no ping.
+//! A member that is offline causes none of the faults: no relay reaches it, and it answers no ping.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_model::NodeId;
-use cairn_rpc::quic::{BrokenLink, Pool};
+use cairn_model::format_version::BELOW_FLOOR;
+use cairn_rpc::quic::{BrokenLink, Pool, Resources};
 use cairn_world::{Clock, Fault, FaultKind, FaultSource, lock};
 
 use super::members::Members;
@@ -23,6 +24,7 @@ const SLOW_FOR: Duration = Duration::from_secs(45);
 pub struct Links {
     pool: Arc<Pool>,
     members: Arc<Members>,
+    resources: Arc<Resources>,
     clock: Arc<dyn Clock>,
     uncalled: Mutex<Uncalled>,
     slow: Mutex<SlowMembers>,
@@ -68,10 +70,16 @@ impl Uncalled {
 impl Links {
     const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-    pub(super) fn new(pool: Arc<Pool>, members: Arc<Members>, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(
+        pool: Arc<Pool>,
+        members: Arc<Members>,
+        resources: Arc<Resources>,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
         Self {
             pool,
             members,
+            resources,
             clock,
             uncalled: Mutex::default(),
             slow: Mutex::default(),
@@ -128,6 +136,9 @@ impl FaultSource for Links {
         }
         let broken = self.pool.broken_links().into_iter();
         faults.extend(broken.filter(|link| link.age >= FAULT_AFTER).map(relayed));
+        let mut refused = self.members.all_addresses();
+        refused.retain(|(node, _)| self.resources.is_outdated(*node));
+        faults.extend(refused.into_iter().map(|(node, _)| outdated(node)));
         let mut members = self.members.addresses();
         members.retain(|(node, _)| self.pool.is_reachable(*node));
         let reachable: Vec<NodeId> = members.iter().map(|(node, _)| *node).collect();
@@ -142,6 +153,15 @@ impl FaultSource for Links {
             .filter(|(node, _)| named.0.contains_key(node));
         faults.extend(slow.map(|(_, address)| Fault::slow_peer(address)));
         faults
+    }
+}
+
+fn outdated(node: NodeId) -> Fault {
+    Fault {
+        kind: FaultKind::Link,
+        part: format!("node {:016x}", node.0),
+        problem: "this node is refused, because its release is too old".to_owned(),
+        remedy: format!("Upgrade the node: {BELOW_FLOOR}"),
     }
 }
 

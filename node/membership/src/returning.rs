@@ -19,7 +19,6 @@ use cairn_dirs::world::World;
 use cairn_host::{Fatal, files};
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
-use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_rpc::MetadataService;
 use cairn_rpc::quic::ClusterCa;
 use cairn_rpc::quic::join::{JoinToken, ask_history};
@@ -143,11 +142,6 @@ pub(super) async fn grant_token(
     };
     if !cluster.nodes.iter().any(lacks_role) {
         return Ok(());
-    }
-    if cluster.feature_level < LEVEL_OF_ISOLATION {
-        return Err(format!(
-            "the restored cluster has not reached feature level {LEVEL_OF_ISOLATION} yet"
-        ));
     }
     let command = Command::PutJoinToken(PutJoinToken {
         digest: digest(given),

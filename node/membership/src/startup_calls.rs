@@ -6,7 +6,6 @@ use std::time::Duration;
 use cairn_host::Fatal;
 use cairn_keys::MasterKey;
 use cairn_metadata::{Metadata, planner};
-use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
@@ -79,6 +78,17 @@ pub async fn command_or(
     Err(Fatal::new("metadata", "no answer"))
 }
 
+/// Raises the feature level of an older store, see [`planner::reach_floor`]. Repeats it like the other calls.
+pub async fn reach_floor(metadata: &Metadata) -> Result<(), Fatal> {
+    for attempt in 1.. {
+        match planner::reach_floor(metadata).await {
+            Ok(()) => return Ok(()),
+            Err(error) => wait(error, attempt).await?,
+        }
+    }
+    Err(Fatal::new("metadata", "no answer"))
+}
+
 /// Prepares the cluster for encrypted secret keys, see [`planner::secure`]. Repeats it like the other calls.
 pub async fn secure(metadata: &Arc<Metadata>) -> Result<(), Fatal> {
     for attempt in 1.. {
@@ -106,16 +116,11 @@ pub async fn end_sessions(metadata: &dyn MetadataService) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// The master key, or `None` if the cluster still stores secret keys in clear text.
-pub async fn master_key(metadata: &dyn MetadataService) -> Result<Option<MasterKey>, Fatal> {
-    if cluster(metadata).await?.feature_level < LEVEL_OF_SEALED_SECRETS {
-        return Ok(None);
-    }
+/// The master key of the cluster.
+pub async fn master_key(metadata: &dyn MetadataService) -> Result<MasterKey, Fatal> {
     match ask(metadata, Asked::GetMasterKey(GetMasterKey {})).await? {
-        Kind::MasterKey(answer) => match MasterKey::from_bytes(&answer.key) {
-            Some(key) => Ok(Some(key)),
-            None => Err(Fatal::new("metadata", "a master key of a wrong length")),
-        },
+        Kind::MasterKey(answer) => MasterKey::from_bytes(&answer.key)
+            .ok_or_else(|| Fatal::new("metadata", "a master key of a wrong length")),
         _ => Err(Fatal::new("metadata", "an unexpected response")),
     }
 }

@@ -12,7 +12,7 @@ use cairn_gateway::{GatewayBuilder, Settings as S3Settings};
 use cairn_host::Fatal;
 use cairn_membership::discovery::PeerList;
 use cairn_membership::{
-    ConsensusHandler, GROUP, Inviter, LateDiskClients, Locator, Member, Members, Peers,
+    ConsensusHandler, FloorGate, GROUP, Inviter, LateDiskClients, Locator, Member, Members, Peers,
     VoterAdmission, register, returning, tokens,
 };
 use cairn_metadata::planner::voters;
@@ -137,7 +137,10 @@ impl ClusterNode {
     pub(super) fn gateway(&self, settings: S3Settings, world: &World) -> GatewayBuilder {
         let member = &self.member;
         let metadata: Arc<dyn MetadataService> = match self.metadata.clone() {
-            Some(replica) => Arc::new(member.peers.metadata_of_gateway(member.node, replica)),
+            Some(replica) => {
+                let group = member.peers.metadata_of_gateway(member.node, replica);
+                Arc::new(FloorGate::new(group))
+            }
             None => Arc::clone(&member.metadata),
         };
         let settings = S3Settings {

@@ -9,7 +9,6 @@
 //! The first node keeps the ids of its store and its Raft group, so nothing is copied. Every step can be repeated.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, Profile, State};
 use cairn_dirs::identity::{self, new_store};
@@ -21,7 +20,6 @@ use cairn_membership::discovery::{Contents, Discovered, PeerList};
 use cairn_membership::tokens::TokenIssuer;
 use cairn_membership::{IfUnreached, NewMachine, Newcomer, join, returning, startup_calls};
 use cairn_metadata::Metadata;
-use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, Role, Roles};
 use cairn_rpc::sockets;
 
@@ -30,10 +28,6 @@ use super::cluster::FirstCoding;
 use super::parts::Parts;
 use crate::settings::{MachineSettings, ServerSettings};
 use crate::storage_node::founding;
-
-/// How long the first node waits for the feature level. After a restore, older gateways get half a minute to call.
-const LEVEL_WITHIN: Duration = Duration::from_secs(120);
-const LEVEL_EVERY: Duration = Duration::from_millis(200);
 
 /// A server that is a member of a cluster, or is to become one.
 pub(super) struct Membership {
@@ -360,7 +354,7 @@ async fn register(
     if !is_unknown && !is_founding {
         return Ok(());
     }
-    reach_level(metadata, &server.world).await?;
+    startup_calls::reach_floor(metadata).await?;
     let entropy = server.world.entropy.as_ref();
     let row = founding::row_of(node_dir, address)?;
     node_dir.keep_members(&founding::introduce(row, metadata, entropy).await?)?;
@@ -378,28 +372,6 @@ async fn register(
         );
     }
     node_dir.advance(State::Member)
-}
-
-/// Waits for the level at which a node takes over the disks that it had as a server.
-async fn reach_level(metadata: &Metadata, world: &World) -> Result<(), Fatal> {
-    let deadline = world.clock.monotonic() + LEVEL_WITHIN;
-    loop {
-        let raised = metadata.raise_level().await;
-        if startup_calls::cluster(metadata).await?.feature_level >= FEATURE_LEVEL {
-            return Ok(());
-        }
-        if world.clock.monotonic() > deadline {
-            let why = raised.map_or_else(
-                |error| error.to_string(),
-                |()| "it does not rise".to_owned(),
-            );
-            return Err(Fatal::new(
-                format!("a cluster needs feature level {FEATURE_LEVEL}"),
-                why,
-            ));
-        }
-        world.clock.sleep(LEVEL_EVERY).await;
-    }
 }
 
 #[cfg(test)]

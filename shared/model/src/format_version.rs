@@ -6,9 +6,8 @@ pub const SEGMENT: u16 = 1;
 pub const BACKUP: u16 = 1;
 /// Frames between processes (`docs/internals/formats/wire.md`).
 pub const WIRE: u8 = 2;
-/// The oldest supported version of frames. HELLO uses it, before a version is negotiated.
+/// The version of the frames of HELLO and of joins, which are sent before a version is negotiated.
 pub const WIRE_OLDEST: u8 = 1;
-const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// The highest feature level that this build supports. The level determines what log entries of the
 /// metadata do. During a rolling upgrade, voters of different versions apply the same entries and
 /// must reach the same state. So an entry uses new behaviour only once the cluster's level includes
@@ -48,6 +47,8 @@ pub const FEATURE_LEVEL: u32 = 28;
 pub const LEVEL_FLOOR: u32 = 27;
 /// The release that has [`LEVEL_FLOOR`].
 pub const FLOOR_RELEASE: &str = "0.5.0";
+/// What the refusal of a process below [`LEVEL_FLOOR`] says. It holds on both sides of the refusal.
+pub const BELOW_FLOOR: &str = "releases before 0.5.0 cannot run beside 0.6.0. Stop all processes of the cluster, install 0.6.0 for each process, and start them again";
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -149,22 +150,12 @@ pub const LEVEL_OF_SOURCE_TIMES: u32 = 27;
 /// From this level on, the store remembers that it encrypts, which keys were revoked, and that its master key has a copy.
 pub const LEVEL_OF_SAFE_DEFAULTS: u32 = 28;
 
-/// The level that a gateway knows. Gateways that do not report one know the last level before
-/// [`LEVEL_OF_GATEWAYS`].
-#[must_use]
-pub const fn gateway_level(reported: u32) -> u32 {
-    if reported < LEVEL_OF_GATEWAYS {
-        LEVEL_OF_GATEWAYS - 1
-    } else {
-        reported
-    }
-}
-
 /// Returns why a gateway may not use a cluster of this feature level, or `None` if it may. An older
 /// gateway could misread rows, or ignore rules that protect data.
 #[must_use]
 pub fn outdated_gateway(cluster: u32, reported: u32) -> Option<String> {
-    let known = gateway_level(reported);
+    // The first gateways reported no level.
+    let known = reported.max(LEVEL_OF_GATEWAYS - 1);
     (cluster >= LEVEL_OF_GATEWAYS && known < cluster).then(|| {
         format!(
             "the cluster is at feature level {cluster} and this gateway knows {known}: run the build that the other nodes run"

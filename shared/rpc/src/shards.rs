@@ -78,7 +78,7 @@ pub struct ShardRead {
     pub hint: ReadHint,
 }
 
-/// Tells a node what to read ahead. It never changes the result, and release 0.2.0 ignores it.
+/// Tells a node what to read ahead. It never changes the result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadHint {
     /// The number of further cells that the caller will read next.
@@ -157,7 +157,7 @@ pub enum ShardError {
 }
 
 impl ShardError {
-    /// Only this text crosses the network. Release 0.2.0 sends the same text.
+    /// Only this text crosses the network.
     const QUEUE_FULL: &str = "too many requests are waiting for the disk";
 
     /// The error of a disk that works, but has more requests than it can serve in time.
@@ -229,8 +229,7 @@ pub trait ShardService: Send + Sync + std::fmt::Debug {
     /// `Failed`, `NotMine`, `Unavailable`.
     async fn space(&self, disk: DiskId) -> Result<(u64, u64), ShardError>;
 
-    /// Reads from a disk and writes to it, which wakes it and shows whether it still works. A node of 0.4.0 or older only
-    /// says whether it knows of a failure.
+    /// Reads from a disk and writes to it, which wakes it and shows whether it still works.
     ///
     /// # Errors
     /// `Failed`, `NotMine`, `Unavailable`; `Refused` if the service has no disk to test.

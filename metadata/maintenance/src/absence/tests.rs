@@ -8,10 +8,7 @@ use crate::slot_sizes::SlotSizes;
 const SILENT: DiskHealth = DiskHealth::Silent(Duration::from_secs(600));
 
 fn store(disks: u8) -> ClusterAnswer {
-    ClusterAnswer {
-        feature_level: LEVEL_OF_GROWTH,
-        ..cluster(2, disks)
-    }
+    cluster(2, disks)
 }
 
 fn first(cluster: &ClusterAnswer, away: &[(u8, DiskHealth)], lacking: u64) -> AwayDisk {
@@ -66,7 +63,6 @@ fn a_disk_does_not_wait_once_another_node_works_at_its_address() {
 
 #[test]
 fn each_guard_names_itself() {
-    assert_eq!(remedy(&cluster(2, 4)), Remedy::OldLevel);
     assert_eq!(remedy(&store(3)), Remedy::TooFewDomains);
     let mut never = store(4);
     never.repair = Some(RepairSettings {

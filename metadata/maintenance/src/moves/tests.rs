@@ -40,6 +40,12 @@ pub(crate) fn cluster(bits: u32, disks: u8) -> ClusterAnswer {
         classes: vec![class],
         partition_bits: bits,
         partitions: vec![row; 1 << bits],
+        rooms: (1..=disks)
+            .map(|name| cairn_wire::metadata::DiskRoom {
+                disk: bytes(name),
+                usable: limits::GIB,
+            })
+            .collect(),
         ..ClusterAnswer::default()
     }
 }
@@ -368,7 +374,7 @@ fn a_move_between_two_absent_disks_is_not_turned_round_for_ever() {
 #[test]
 fn balancing_waits_for_the_sizes_of_all_disks() {
     let mut cluster = cluster(4, 4);
-    cluster.feature_level = cairn_model::format_version::LEVEL_OF_GROWTH;
+    cluster.rooms.clear();
     for name in 1..=4 {
         assert_eq!(begun(&cluster), []);
         cluster.rooms.push(cairn_wire::metadata::DiskRoom {

@@ -64,12 +64,9 @@ fn it_waits_for_enough_failure_domains() {
 }
 
 #[test]
-fn three_machines_get_a_wide_coding_once_the_level_allows_it() {
+fn three_machines_get_a_wide_coding() {
     let mut cluster = cluster(6, "node");
     cluster.classes[0].coding = Some(Coding::new(3, 3).unwrap().into());
-    cluster.feature_level = LEVEL_OF_ISOLATION - 1;
-    assert!(first(&cluster).is_err());
-    cluster.feature_level = LEVEL_OF_ISOLATION;
     assert_eq!(first(&cluster).unwrap().unwrap().shards_per_domain, 2);
 }
 
@@ -109,7 +106,6 @@ fn weighed(disks: u8, mebibytes: &[u64]) -> ClusterAnswer {
         usable: size * limits::MIB,
     };
     ClusterAnswer {
-        feature_level: LEVEL_OF_GROWTH,
         partition_bits: 10,
         rooms: (0..).zip(mebibytes).map(room).collect(),
         ..cluster(disks, "disk")
@@ -159,8 +155,6 @@ fn sizes_are_awaited_only_of_disks_that_take_data() {
     assert!(is_weighed(&cluster));
     cluster.rooms.clear();
     assert!(!is_weighed(&cluster));
-    cluster.feature_level = LEVEL_OF_GROWTH - 1;
-    assert!(is_weighed(&cluster));
 }
 
 #[test]

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::limits;
 use cairn_rpc::{MetadataError, Rebuild};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
-use cairn_wire::metadata::{ClusterAnswer, GetMissingShards, RecordRepairBatch, RecordRepairs};
+use cairn_wire::metadata::{GetMissingShards, RecordRepairBatch, RecordRepairs};
 use futures_util::future::try_join_all;
 
 use super::{REST, Repair, page_size};
@@ -30,7 +29,6 @@ impl Repair {
     /// now does not wait for the walk.
     pub(super) async fn repair_page(
         &mut self,
-        cluster: &ClusterAnswer,
         seats: &Seats,
         budget: u64,
     ) -> Result<bool, MetadataError> {
@@ -74,7 +72,7 @@ impl Repair {
                 })
                 .collect();
             if !subjects.is_empty() {
-                return self.repair(cluster, &subjects).await;
+                return self.repair(&subjects).await;
             }
             if after.is_empty() {
                 break;
@@ -83,11 +81,7 @@ impl Repair {
         Ok(false)
     }
 
-    async fn repair(
-        &mut self,
-        cluster: &ClusterAnswer,
-        subjects: &[Subject<'_>],
-    ) -> Result<bool, MetadataError> {
+    async fn repair(&mut self, subjects: &[Subject<'_>]) -> Result<bool, MetadataError> {
         let orders = subjects.iter().enumerate().flat_map(|(place, subject)| {
             let wanted = subject.wanted().into_iter();
             wanted.filter_map(move |shard| Some((place, subject.order(shard)?)))
@@ -142,7 +136,7 @@ impl Repair {
             }
         }
         // A chunk whose entry is refused has changed since, and the next step finds it as it is then.
-        let recorded = self.record(cluster, records).await?;
+        let recorded = self.record(records).await?;
         let cleared = self.propose_all(clears).await?;
         Ok(recorded || cleared.contains(&true))
     }
@@ -174,15 +168,7 @@ impl Repair {
     }
 
     /// Records that shards are no longer missing. Returns whether any row has changed.
-    async fn record(
-        &self,
-        cluster: &ClusterAnswer,
-        records: Vec<RecordRepairs>,
-    ) -> Result<bool, MetadataError> {
-        if cluster.feature_level < LEVEL_OF_GROWTH {
-            let commands = records.into_iter().map(Command::RecordRepairs);
-            return Ok(self.propose_all(commands.collect()).await?.contains(&true));
-        }
+    async fn record(&self, records: Vec<RecordRepairs>) -> Result<bool, MetadataError> {
         let batches = records
             .chunks(limits::MISSING_CHUNKS_PER_ENTRY)
             .map(|batch| {

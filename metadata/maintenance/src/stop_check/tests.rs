@@ -60,7 +60,6 @@ impl Store {
     /// A healthy cluster whose first three servers have data with 5+4.
     fn new(servers: u8) -> Self {
         let mut cluster = ClusterAnswer {
-            feature_level: LEVEL_OF_ISOLATION,
             is_indexed: true,
             classes: vec![wire::StorageClass::default()],
             pools: vec![pool(0, "STANDARD", 5, 4, 3)],
@@ -249,9 +248,6 @@ fn what_waiting_cannot_change_is_refused_for_good() {
     expect(No, "no such node", |store| store.cluster.nodes.truncate(2));
     expect(No, "the cluster has 2", |store| {
         store.cluster.nodes[0].roles = 3;
-    });
-    expect(No, "feature level", |store| {
-        store.cluster.feature_level = 20
     });
     expect(No, "COLD puts more shards", |store| {
         store.add_class(1, 0, &[34]);

@@ -22,7 +22,6 @@ impl Rig {
     fn new(sizes: &[u64]) -> Self {
         let mut rig = Self {
             cluster: ClusterRow {
-                level: LEVEL_OF_GROWTH,
                 ..ClusterRow::default()
             },
             scales: Scales::default(),
@@ -77,14 +76,6 @@ fn a_new_disk_is_weighed_at_once_together_with_the_others() {
     assert_eq!(rig.run(5, &[90, 90]), 0, "it has not reported yet");
     assert_eq!(rig.run(5, &[90, 90, 90]), 1);
     assert_eq!(rig.stored(), [90, 90, 90]);
-}
-
-#[test]
-fn nothing_is_proposed_below_the_level() {
-    let mut rig = Rig::new(&[100]);
-    rig.cluster.level = LEVEL_OF_GROWTH - 1;
-    rig.add_disk();
-    assert_eq!(rig.run(2 * DAY, &[100, 400]), 0);
 }
 
 #[test]

@@ -32,8 +32,6 @@ enum Opinion {
     Refuses(Fatal),
     /// The member does not reach the process yet.
     Unreached(String),
-    /// The member runs 0.2.0 or older.
-    CannotCheck,
     Later(String),
 }
 
@@ -69,12 +67,6 @@ pub(super) async fn check(
         match decide(ask_all(newcomer, &request, key, token, world).await) {
             Opinion::Approves => break Ok(()),
             Opinion::Refuses(why) => break Err(why),
-            Opinion::CannotCheck => {
-                tracing::warn!(
-                    "the cluster runs an older release, so the address, the master key and the clock of this process are not checked before it joins"
-                );
-                break Ok(());
-            }
             Opinion::Unreached(why) | Opinion::Later(why) if tries % SAY_EVERY == 0 => {
                 tracing::info!(why, "not admitted yet");
             }
@@ -105,7 +97,7 @@ async fn ask_all(
                 sent_ms,
                 received_ms: world.clock.wall(),
             };
-            let checked = answer.as_ref().ok().and_then(Option::as_ref);
+            let checked = answer.as_ref().ok();
             let growth = checked.and_then(|checked| checked.growth.as_ref());
             if let Some((machine, growth)) = newcomer.machine.zip(growth)
                 && let Err(refusal) = check_scheme(machine, newcomer.roles, growth)
@@ -171,23 +163,21 @@ fn decide(opinions: Vec<Opinion>) -> Opinion {
         Opinion::Approves => 0,
         Opinion::Refuses(_) => 1,
         Opinion::Unreached(_) => 2,
-        Opinion::CannotCheck => 3,
-        Opinion::Later(_) => 4,
+        Opinion::Later(_) => 3,
     };
     let decisive = opinions.into_iter().min_by_key(rank);
     decisive.unwrap_or_else(|| Opinion::Later("the token names no member".to_owned()))
 }
 
 fn judge(
-    answer: Result<Option<JoinChecked>, JoinError>,
+    answer: Result<JoinChecked, JoinError>,
     member: &str,
     addresses: Option<&NodeAddresses>,
     if_unreached: IfUnreached,
     trip: RoundTrip,
 ) -> Opinion {
     let checked = match answer {
-        Ok(Some(checked)) => checked,
-        Ok(None) => return Opinion::CannotCheck,
+        Ok(checked) => checked,
         Err(JoinError::Later(why)) => return Opinion::Later(why),
         Err(refused @ JoinError::Refused(_)) => {
             let why = format!("{refused}. Nothing was changed");
@@ -240,7 +230,7 @@ mod tests {
             received_ms: 160_000,
         };
         match judge(
-            Ok(Some(checked)),
+            Ok(checked),
             "m1:9100",
             Some(&addresses),
             IfUnreached::Fail,
@@ -300,14 +290,12 @@ mod tests {
     }
 
     #[test]
-    fn an_older_member_decides_only_if_no_newer_one_does() {
+    fn an_approval_outweighs_a_refusal_which_outweighs_a_delay() {
         let refuses = || Opinion::Refuses(Fatal::new("join", "no"));
         let later = || Opinion::Later(String::new());
         let decided = decide(vec![refuses(), Opinion::Approves]);
         assert!(matches!(decided, Opinion::Approves));
-        let decided = decide(vec![Opinion::CannotCheck, refuses(), later()]);
+        let decided = decide(vec![later(), refuses()]);
         assert!(matches!(decided, Opinion::Refuses(_)));
-        let decided = decide(vec![later(), Opinion::CannotCheck]);
-        assert!(matches!(decided, Opinion::CannotCheck));
     }
 }

@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::{NodeId, limits};
 use cairn_wire::control::{Announce, Announced, Control, control::Body};
 use cairn_wire::frame::FrameType;
@@ -46,26 +45,19 @@ pub(super) async fn answer(
 }
 
 impl RemotePeer {
-    /// Tells the node that this process listens at `address`. Returns `None` if the node runs 0.2.0 or older.
+    /// Tells the node that this process listens at `address`.
     ///
     /// # Errors
     /// See [`RemotePeer::call`].
     #[boxed]
-    pub async fn announce(
-        &self,
-        address: &str,
-        timeout: Duration,
-    ) -> Result<Option<Announced>, CallError> {
-        if self.feature_level(timeout).await? < LEVEL_OF_ISOLATION {
-            return Ok(None);
-        }
+    pub async fn announce(&self, address: &str, timeout: Duration) -> Result<Announced, CallError> {
         let body = Some(Body::Announce(Announce {
             address: address.to_owned(),
         }));
         let request = Control { body }.encode_to_vec().into();
         let answer = self.call(FrameType::Control, request, timeout).await?;
         match Control::decode(answer).ok().and_then(|answer| answer.body) {
-            Some(Body::Announced(announced)) => Ok(Some(announced)),
+            Some(Body::Announced(announced)) => Ok(announced),
             _ => Err(CallError::Unknown(
                 "the peer sent an unexpected response".to_owned(),
             )),

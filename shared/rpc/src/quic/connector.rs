@@ -367,12 +367,10 @@ async fn watch_link(connector: Weak<Connector>, link: Link) {
         if link.relay.is_some() {
             return find_direct_path(&connector).await;
         }
-        if link.agreed.knows_paths() {
-            echo::until_stalled(&link).await;
-            tracing::warn!(node = link.peer.node.0, address = %link.connection.remote_address(),
-                "large packets no longer arrive, so the connection to this node is closed");
-            Close::Stalled.close(&link.connection);
-        }
+        echo::until_stalled(&link).await;
+        tracing::warn!(node = link.peer.node.0, address = %link.connection.remote_address(),
+            "large packets no longer arrive, so the connection to this node is closed");
+        Close::Stalled.close(&link.connection);
         pending().await
     };
     tokio::select! {

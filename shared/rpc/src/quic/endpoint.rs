@@ -5,10 +5,13 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 
 use cairn_boxed::boxed;
+use cairn_model::format_version::BELOW_FLOOR;
 use cairn_model::{NodeId, limits};
 use cairn_wire::control::Channel;
+use cairn_wire::control::Hello;
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::BuildName;
+use cairn_world::lock;
 use cairn_world::{Clock, Entropy, HealthBoard};
 use quinn::rustls::pki_types::CertificateDer;
 use quinn::{Connecting, Connection};
@@ -51,6 +54,20 @@ pub struct LocalNode {
     pub health: Arc<HealthBoard>,
     /// The limits and the counters of the connections.
     pub resources: Arc<Resources>,
+}
+
+impl LocalNode {
+    /// Negotiates the versions with `peer`, and remembers whether its release is too old.
+    pub(super) fn negotiate(&self, theirs: &Hello, peer: &Peer) -> Result<Agreed, Close> {
+        let agreed = hello::negotiate(theirs, peer, self.identity.me().cluster, self.versions);
+        let mut outdated = lock(&self.resources.outdated_nodes);
+        if agreed != Err(Close::Outdated) {
+            outdated.remove(&peer.node);
+        } else if outdated.insert(peer.node) {
+            tracing::error!("node {:016x} is refused: {BELOW_FLOOR}", peer.node.0);
+        }
+        agreed
+    }
 }
 
 /// A connection after HELLO.
@@ -266,11 +283,10 @@ impl Dialer {
         let theirs = hello::connecting(&connection, ours)
             .await
             .map_err(|error| failed(&error))?;
-        let agreed =
-            hello::negotiate(&theirs, &peer, cluster, self.local.versions).map_err(|close| {
-                close.close(&connection);
-                failed(&close.reason())
-            })?;
+        let agreed = self.local.negotiate(&theirs, &peer).map_err(|close| {
+            close.close(&connection);
+            failed(&close.reason())
+        })?;
         transport::widen(&connection, self.local.resources.limits);
         let tcp_port = u16::try_from(theirs.tcp_port).ok().filter(|port| *port > 0);
         let tcp = tcp_port
@@ -400,9 +416,8 @@ pub(super) async fn welcome(
     let (theirs, mut answer) = hello::accepting(&connection)
         .await
         .inspect_err(|_| Close::Hello.close(&connection))?;
-    let me = local.identity.me();
-    let agreed = hello::negotiate(&theirs, &peer, me.cluster, local.versions).map_err(close)?;
-    let mut ours = hello::hello(&me, local.versions);
+    let agreed = local.negotiate(&theirs, &peer).map_err(close)?;
+    let mut ours = hello::hello(&local.identity.me(), local.versions);
     ours.tcp_port = tcp_port.into();
     hello::say(&mut answer, ours).await?;
     transport::widen(&connection, local.resources.limits);

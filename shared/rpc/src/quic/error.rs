@@ -1,5 +1,6 @@
 //! The errors of calls, classified by what the caller can do, and their codes on the wire.
 
+use cairn_model::format_version::BELOW_FLOOR;
 use cairn_wire::frame::FrameError;
 use quinn::VarInt;
 
@@ -66,6 +67,8 @@ pub(crate) enum Close {
     Busy,
     /// Small packets arrive, but large ones or those of TCP do not.
     Stalled,
+    /// The peer's release is too old to run beside this release.
+    Outdated,
 }
 
 impl Close {
@@ -77,6 +80,7 @@ impl Close {
             Self::Version => 4,
             Self::Busy => 5,
             Self::Stalled => 6,
+            Self::Outdated => 7,
         })
     }
 
@@ -89,6 +93,7 @@ impl Close {
             Self::Version => "there is no common protocol version",
             Self::Busy => "too many processes want to join",
             Self::Stalled => "the network drops some kinds of packets",
+            Self::Outdated => BELOW_FLOOR,
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_model::limits;
-use cairn_wire::frame::{CELLS_SINCE, FrameAssembler, FrameHeader, FrameType, Step};
+use cairn_wire::frame::{FrameAssembler, FrameHeader, FrameType, Step};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::error::{GONE, Refusal, StreamError};
@@ -195,9 +195,6 @@ impl FrameWriter {
 
     /// Sends one frame of cells. The peer verifies their own checksums.
     pub(crate) async fn send_cells(&mut self, pieces: Vec<Bytes>) -> Result<(), StreamError> {
-        if self.version < CELLS_SINCE {
-            return self.send_pieces(FrameType::Storage, pieces).await;
-        }
         let bytes = pieces.iter().map(Bytes::len).sum();
         let header = FrameHeader::of_cells(self.version, bytes)?;
         self.write(header, pieces).await

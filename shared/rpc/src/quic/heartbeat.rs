@@ -19,7 +19,7 @@ pub trait HeartbeatSink: Send + Sync + fmt::Debug {
     /// Called when `node` has reported the state of its disks.
     fn note_disks(&self, node: NodeId, disks: Vec<DiskStatus>);
 
-    /// Called for each heartbeat of another process. `build` is `None` if the process runs 0.1.0 or older.
+    /// Called for each heartbeat of another process. `build` is `None` for a command that has borrowed an identity.
     fn note_build(&self, node: NodeId, build: Option<BuildName>);
 
     /// Called for each heartbeat in which another process reports its health.

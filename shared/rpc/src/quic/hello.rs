@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   ours [min, max]      theirs [min, max]      result: the highest common version, if there is one
-//!   feature level                               result: the lower one
+//!   feature level                               result: the lower one, unless theirs is below the floor
 //! ```
 
 use bytes::Bytes;
@@ -33,7 +33,7 @@ pub struct Versions {
 impl Versions {
     /// The versions that this build supports.
     pub const HERE: Self = Self {
-        min: format_version::WIRE_OLDEST,
+        min: format_version::WIRE,
         max: format_version::WIRE,
         feature_level: format_version::FEATURE_LEVEL,
     };
@@ -46,13 +46,6 @@ pub struct Agreed {
     pub version: u8,
     /// The feature level.
     pub feature_level: u32,
-}
-
-impl Agreed {
-    /// Whether the peer answers calls of the type `Path`, and a padded HELLO.
-    pub(crate) fn knows_paths(self) -> bool {
-        self.feature_level >= format_version::LEVEL_OF_ISOLATION
-    }
 }
 
 pub(crate) fn hello(me: &Peer, versions: Versions) -> Hello {
@@ -80,6 +73,9 @@ pub(crate) fn negotiate(
         && theirs.protocol_min <= theirs.protocol_max;
     if !is_consistent {
         return Err(Close::Hello);
+    }
+    if theirs.feature_level < format_version::LEVEL_FLOOR {
+        return Err(Close::Outdated);
     }
     let highest = theirs.protocol_max.min(u32::from(ours.max));
     let lowest = theirs.protocol_min.max(u32::from(ours.min));
@@ -174,22 +170,32 @@ mod tests {
 
     #[test]
     fn the_highest_protocol_both_speak_and_the_lower_feature_level() {
-        assert_eq!(agreed(speaks(1, 1, 5), speaks(1, 1, 5)), Ok((1, 5)));
-        assert_eq!(agreed(speaks(1, 2, 4), speaks(2, 3, 6)), Ok((2, 4)), "N-1");
-        assert_eq!(agreed(speaks(2, 3, 6), speaks(1, 2, 4)), Ok((2, 4)), "N+1");
-        assert_eq!(agreed(speaks(1, 9, 0), speaks(3, 4, 1)), Ok((4, 0)));
+        assert_eq!(agreed(speaks(1, 1, 50), speaks(1, 1, 50)), Ok((1, 50)));
+        assert_eq!(agreed(speaks(1, 2, 40), speaks(2, 3, 60)), Ok((2, 40)));
+        assert_eq!(agreed(speaks(2, 3, 60), speaks(1, 2, 40)), Ok((2, 40)));
+        assert_eq!(agreed(speaks(1, 9, 40), speaks(3, 4, 41)), Ok((4, 40)));
     }
 
     #[test]
     fn refuses_versions_without_a_protocol_in_common() {
-        assert_eq!(
-            agreed(speaks(1, 1, 1), speaks(2, 3, 1)),
-            Err(Close::Version)
+        for theirs in [speaks(1, 1, 50), speaks(4, 5, 50)] {
+            assert_eq!(agreed(theirs, speaks(2, 3, 50)), Err(Close::Version));
+        }
+    }
+
+    #[test]
+    fn refuses_a_peer_below_the_floor() {
+        let floor = format_version::LEVEL_FLOOR;
+        assert_eq!(agreed(speaks(1, 2, floor), Versions::HERE), Ok((2, floor)));
+        for theirs in [speaks(1, 2, floor - 1), speaks(1, 1, 0)] {
+            assert_eq!(agreed(theirs, Versions::HERE), Err(Close::Outdated));
+        }
+        assert!(
+            Close::Outdated
+                .reason()
+                .contains(format_version::FLOOR_RELEASE)
         );
-        assert_eq!(
-            agreed(speaks(4, 5, 1), speaks(2, 3, 1)),
-            Err(Close::Version)
-        );
+        assert!(Close::Outdated.reason().contains(env!("CARGO_PKG_VERSION")));
     }
 
     #[test]

@@ -123,13 +123,13 @@ pub async fn join(
         })
     };
     match request(address, token, &signed, key, clock).await? {
-        Some(Body::Joined(joined)) => Ok(joined),
+        Body::Joined(joined) => Ok(joined),
         _ => Err(JoinError::Later(format!("{address}: {OTHER_ANSWER}"))),
     }
 }
 
-/// Asks the member at `address` whether [`join()`] would succeed. Returns `None` if the member runs 0.2.0 or older, which
-/// cannot tell. A node with an address must answer at a [`CallbackPort`] meanwhile.
+/// Asks the member at `address` whether [`join()`] would succeed. A node with an address must answer at a
+/// [`CallbackPort`] meanwhile.
 ///
 /// # Errors
 /// See [`JoinError`].
@@ -140,7 +140,7 @@ pub async fn check(
     check: CheckJoin,
     key: &NodeKey,
     clock: &Arc<dyn Clock>,
-) -> Result<Option<JoinChecked>, JoinError> {
+) -> Result<JoinChecked, JoinError> {
     let signed = |proof| {
         Body::CheckJoin(CheckJoin {
             join: check.join.clone().map(|join| Join { proof, ..join }),
@@ -148,23 +148,22 @@ pub async fn check(
         })
     };
     match request(address, token, &signed, key, clock).await? {
-        Some(Body::JoinChecked(checked)) => Ok(Some(checked)),
-        Some(_) => Err(JoinError::Later(format!("{address}: {OTHER_ANSWER}"))),
-        None => Ok(None),
+        Body::JoinChecked(checked) => Ok(checked),
+        _ => Err(JoinError::Later(format!("{address}: {OTHER_ANSWER}"))),
     }
 }
 
 /// Puts the proof of the node's key into a request.
 type SignedRequest<'a> = &'a (dyn Fn(Bytes) -> Body + Sync + 'a);
 
-/// Sends a request to a member at `address`. Returns `None` if the member does not know the request.
+/// Sends a request to a member at `address`.
 async fn request(
     address: &str,
     token: &JoinToken,
     signed: SignedRequest<'_>,
     key: &NodeKey,
     clock: &Arc<dyn Clock>,
-) -> Result<Option<Body>, JoinError> {
+) -> Result<Body, JoinError> {
     let later = |why: &dyn fmt::Display| JoinError::Later(format!("{address}: {why}"));
     let found = sockets::callable(sockets::ANY_ADDRESS, address).await;
     let mut untried = found.map_err(|error| later(&error))?;
@@ -185,11 +184,11 @@ async fn request(
         untried.retain(|other| *other != member.address);
         failures.push(
             match deadline.bound(ask(member, signed, key, clock)).await {
-                Some(Ok(Some(Body::NotAdmitted(NotAdmitted {
+                Some(Ok(Body::NotAdmitted(NotAdmitted {
                     reason,
                     later: true,
-                })))) => reason,
-                Some(Ok(Some(Body::NotAdmitted(NotAdmitted { reason, .. })))) => {
+                }))) => reason,
+                Some(Ok(Body::NotAdmitted(NotAdmitted { reason, .. }))) => {
                     return Err(JoinError::Refused(reason));
                 }
                 Some(Ok(answer)) => return Ok(answer),
@@ -243,7 +242,7 @@ async fn ask(
     signed: SignedRequest<'_>,
     key: &NodeKey,
     clock: &Arc<dyn Clock>,
-) -> Result<Option<Body>, StreamError> {
+) -> Result<Body, StreamError> {
     let lost = |error: &dyn fmt::Display| StreamError::Lost(error.to_string());
     let Reached {
         port, connection, ..
@@ -253,14 +252,18 @@ async fn ask(
     say(send, signed(proof.map_err(|error| lost(&error))?.into())).await?;
     let answer = hear(FrameReader::new(recv, format_version::WIRE_OLDEST)).await;
     if answer.is_err() && is_not_understood(&connection, clock).await {
-        return Ok(None);
+        return Ok(Body::NotAdmitted(NotAdmitted {
+            reason: format_version::BELOW_FLOOR.to_owned(),
+            later: false,
+        }));
     }
     Close::Ending.close(&connection);
     port.quic.wait_idle().await;
-    answer.map(Some)
+    answer
 }
 
-/// Whether the member closes the connection because it cannot read the request. The stream may end a moment earlier.
+/// Whether the member closes the connection because its release is too old to read the request. The stream may end a
+/// moment earlier.
 async fn is_not_understood(connection: &Connection, clock: &Arc<dyn Clock>) -> bool {
     let deadline = Deadline::after(clock, tuning::CLOSE_TIMEOUT);
     matches!(

@@ -76,7 +76,6 @@ impl Paths {
         let mut relays = Relays::default();
         for (node, (_, connections)) in read_lock(&self.members).iter() {
             match direct_link(connections) {
-                Some(link) if !link.agreed.knows_paths() => {}
                 Some(link) if link.peer.roles.has(Role::MetadataVoter) => relays.voters.push(*node),
                 Some(_) => relays.others.push(*node),
                 None => {}

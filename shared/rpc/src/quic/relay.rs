@@ -76,7 +76,7 @@ pub(super) async fn dial(
 /// Sends the first frame of a call on a direct connection. The call has no deadline: the connection in the tunnel has.
 async fn begin(peer: &RemotePeer, call: Call) -> Option<(FrameReader, FrameWriter)> {
     let link = peer.connector.connected().await.ok()?;
-    if link.relay.is_some() || !link.agreed.knows_paths() {
+    if link.relay.is_some() {
         return None;
     }
     let (send, recv) = link.connection.open_bi().await.ok()?;

@@ -1,8 +1,9 @@
 //! What all connections of a process share: limits that follow the machine, and counters of shard bytes.
 
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock};
 
-use cairn_model::limits;
+use cairn_model::{NodeId, limits};
 use cairn_telemetry::{Counter, Registry, catalog};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -70,6 +71,8 @@ pub struct Resources {
     pub(crate) limits: TransportLimits,
     tcp_outgoing: Arc<Semaphore>,
     shard_bytes: OnceLock<ShardBytes>,
+    /// The members whose last HELLO was refused, because their release is too old.
+    pub(super) outdated_nodes: Mutex<BTreeSet<NodeId>>,
 }
 
 #[derive(Debug)]
@@ -94,7 +97,14 @@ impl Resources {
             limits,
             tcp_outgoing: Arc::new(Semaphore::new(limits.tcp_outgoing)),
             shard_bytes: OnceLock::new(),
+            outdated_nodes: Mutex::default(),
         }
+    }
+
+    /// Whether `node` was refused at its last connection, because its release is too old.
+    #[must_use]
+    pub fn is_outdated(&self, node: NodeId) -> bool {
+        cairn_world::lock(&self.outdated_nodes).contains(&node)
     }
 
     /// Counts the bytes of shards in `registry` from now on. A process has only one registry.

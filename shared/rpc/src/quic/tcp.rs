@@ -13,8 +13,8 @@
 //! whole process, and are closed when they have been idle for a while.
 //!
 //! The accepting side names its port in HELLO of the QUIC connection. If the port cannot be reached, for example because
-//! of a firewall, all calls use QUIC. They do so too with older processes, which name no port. HELLO fills whole packets
-//! in both directions, so a path that drops large packets counts as unreachable too.
+//! of a firewall, all calls use QUIC. HELLO fills whole packets in both directions, so a path that drops large packets
+//! counts as unreachable too.
 
 mod callers;
 mod handshake;

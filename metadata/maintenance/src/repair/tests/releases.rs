@@ -137,7 +137,6 @@ async fn what_moves_of_an_older_level_left_behind_is_released() {
     let clock = SimClock::new();
     let fake = stored_at(wide().raised_to(LEVEL_OF_RECEIPTS), 16);
     drain(&fake, &clock).await;
-    release(&fake, &clock).await;
     assert_eq!(held_by(&fake, 2).len(), 16);
     raise_level(&fake);
     release(&fake, &clock).await;

@@ -18,7 +18,7 @@ use crate::quic::tuning;
 use crate::sockets;
 
 /// Asks the voter at `address` for its generation, and whether the caller keeps metadata in it. `token` only serves to verify
-/// the voter. Returns `None` if the voter does not answer, or runs an older release.
+/// the voter. Returns `None` if the voter does not answer.
 #[boxed]
 pub async fn ask_history(
     address: &str,

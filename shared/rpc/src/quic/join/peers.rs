@@ -161,7 +161,7 @@ async fn exchange(
     say(send, question).await.map_err(unanswered)?;
     let heard = hear(FrameReader::new(recv, format_version::WIRE_OLDEST)).await;
     if heard.is_err() && is_not_understood(connection, clock).await {
-        return Err(unanswered("it runs a release without --peers"));
+        return Err(unanswered(format_version::BELOW_FLOOR));
     }
     match heard.map_err(unanswered)? {
         Body::PeerAnswer(answer) => {

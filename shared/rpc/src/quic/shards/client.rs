@@ -120,7 +120,6 @@ impl ShardClient {
                 header,
             }));
         }
-        let window = window.agreed(accepted.step);
         Ok(Box::new(Upload::new(
             peer, timeout, call, header, window, active,
         )))

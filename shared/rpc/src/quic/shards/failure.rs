@@ -12,7 +12,6 @@ pub(super) fn to_wire(error: ShardError) -> Failure {
         ShardError::Missing => (Cause::Missing, 0, String::new()),
         ShardError::Corrupt(why) => (Cause::Corrupt, 0, why),
         ShardError::Full => (Cause::Full, 0, String::new()),
-        // An older gateway ignores the detail, and still knows that the disk is full.
         ShardError::Filled => (Cause::Full, 0, "other files".to_owned()),
         ShardError::Failed(why) => (Cause::Failed, 0, why),
         ShardError::Unavailable(why) => (Cause::Unavailable, 0, why),

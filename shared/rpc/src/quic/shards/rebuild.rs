@@ -9,7 +9,6 @@ use cairn_wire::storage as wire;
 use cairn_wire::storage::reply::Outcome;
 use cairn_wire::storage::request::Call as RequestCall;
 use cairn_world::Clock;
-use futures_util::future::join_all;
 
 use super::client::{ShardClient, outcome, result_of};
 use super::failure::unexpected;
@@ -40,7 +39,7 @@ fn order_to(order: &Rebuild) -> wire::Rebuild {
 
 /// Decodes an order. Validates the shard numbers, the length of the chunk and the number of
 /// sources.
-pub(super) fn order_of(requested: &wire::Rebuild) -> Option<Rebuild> {
+fn order_of(requested: &wire::Rebuild) -> Option<Rebuild> {
     let coding = requested.coding?.read()?;
     let shard_of = |shard: u32| {
         let shard = u8::try_from(shard).ok()?;
@@ -113,16 +112,6 @@ pub(super) struct Rebuilds {
 }
 
 impl Rebuilds {
-    /// Carries out an order and periodically sends signs of life.
-    pub(super) async fn carry_out(
-        &self,
-        order: Rebuild,
-        call: &mut ServerCall,
-    ) -> Result<(), Abort> {
-        let outcome = self.at_work(self.rebuild.rebuild(order), call).await?;
-        answer(call, outcome.map(outcome_to)).await
-    }
-
     /// Carries out a batch of orders and periodically sends signs of life.
     pub(super) async fn carry_out_batch(
         &self,
@@ -190,11 +179,8 @@ impl ShardClient {
 #[boxed]
 impl ShardRebuild for ShardClient {
     async fn rebuild(&self, order: Rebuild) -> Result<Rebuilt, ShardError> {
-        if order.sources.len() > limits::REBUILD_SOURCES_MAX {
-            return Err(ShardError::Refused("too many sources"));
-        }
-        let requested = RequestCall::Rebuild(order_to(&order));
-        rebuilt_of(self.await_work(requested).await?)
+        let outcome = self.rebuild_batch(vec![order]).await.pop();
+        outcome.unwrap_or_else(|| Err(unexpected()))
     }
 
     async fn rebuild_batch(&self, orders: Vec<Rebuild>) -> Vec<Result<Rebuilt, ShardError>> {
@@ -207,10 +193,6 @@ impl ShardRebuild for ShardClient {
                 replies.map(|reply| rebuilt_of(result_of(reply)?)).collect()
             }
             Ok(_) => vec![Err(unexpected()); orders.len()],
-            // A node of release 0.1.0 knows no batches.
-            Err(ShardError::Refused(_)) => {
-                join_all(orders.into_iter().map(|order| self.rebuild(order))).await
-            }
             Err(error) => vec![Err(error); orders.len()],
         }
     }

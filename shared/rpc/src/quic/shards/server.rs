@@ -71,10 +71,7 @@ impl ShardHandler {
         match requested {
             RequestCall::Prepare(prepare) => {
                 let header = convert::header_of(&prepare).ok_or_else(malformed)?;
-                let step = match prepare.step {
-                    0 => limits::RPC_UPLOAD_STEP,
-                    step => step.min(limits::RPC_UPLOAD_STEP),
-                };
+                let step = prepare.step.min(limits::RPC_UPLOAD_STEP);
                 match prepare.trailer {
                     Some(trailer) => self.store_whole(header, prepare.cell, trailer, call).await,
                     None => self.upload(header, step, call).await,
@@ -108,11 +105,6 @@ impl ShardHandler {
                 let found = self.inventory.inventory(disk, after, limit).await;
                 let found = found.map(|found| Outcome::Found(convert::found_to(&found)));
                 answer(call, found).await
-            }
-            RequestCall::Rebuild(requested) => {
-                let rebuilds = self.rebuilds()?;
-                let order = rebuild::order_of(&requested).ok_or_else(malformed)?;
-                rebuilds.carry_out(order, call).await
             }
             RequestCall::RebuildBatch(requested) => {
                 let rebuilds = self.rebuilds()?;
@@ -292,9 +284,7 @@ fn call_of(requested: &RequestCall) -> Call {
         RequestCall::Inventory(_) | RequestCall::ListStrays(_) | RequestCall::Find(_) => {
             Call::Inventory
         }
-        RequestCall::Rebuild(_) | RequestCall::RebuildBatch(_) | RequestCall::Inspect(_) => {
-            Call::Rebuild
-        }
+        RequestCall::RebuildBatch(_) | RequestCall::Inspect(_) => Call::Rebuild,
     }
 }
 
@@ -306,7 +296,6 @@ fn name_of(requested: &RequestCall) -> &'static str {
         RequestCall::Delete(_) => "delete shards",
         RequestCall::Space(_) => "read free space",
         RequestCall::Inventory(_) => "list shards",
-        RequestCall::Rebuild(_) => "rebuild shard",
         RequestCall::RebuildBatch(_) => "rebuild shards",
         RequestCall::Inspect(_) => "inspect chunks",
         RequestCall::ListStrays(_) => "list stray shards",

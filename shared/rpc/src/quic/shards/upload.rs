@@ -43,16 +43,6 @@ impl SendWindow {
         Self { len, step }
     }
 
-    /// Adjusts the values to the step that the node has accepted. An older node always reports
-    /// every MiB.
-    pub(super) fn agreed(self, step: u64) -> Self {
-        if step == self.step {
-            self
-        } else {
-            Self::among(1)
-        }
-    }
-
     /// The maximum length of a frame. The unreported bytes and one more frame must fit into the
     /// window. Otherwise the sender could wait for a report that the node does not send yet.
     fn frame(self) -> u64 {
@@ -265,16 +255,5 @@ mod tests {
             let room = u64::from(tuning::CONNECTION_WINDOW) / 8 * 7;
             assert!(together <= room, "{uploads}: {together}");
         }
-    }
-
-    #[test]
-    fn an_older_node_is_sent_ahead_what_it_is_silent_for() {
-        let window = SendWindow::among(100);
-        assert_eq!(window.agreed(window.step), window);
-        let older = window.agreed(0);
-        assert!(
-            limits::RPC_UPLOAD_STEP + older.frame() <= older.len,
-            "{older:?}"
-        );
     }
 }

@@ -289,9 +289,6 @@ impl Connections {
         };
         let hello = hello::hello(&self.local.identity.me(), chosen);
         let exchange = async {
-            if !self.agreed.knows_paths() {
-                return hello::say(&mut writer, hello).await;
-            }
             hello::say(&mut writer, padded(hello)).await?;
             hello::hear(&mut reader).await.map(drop)
         };

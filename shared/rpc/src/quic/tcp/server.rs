@@ -105,12 +105,9 @@ async fn serve(tcp: TcpStream, local: &LocalNode, server: &Server) -> Result<(),
             .ok_or_else(|| refused(Close::NotMember))?;
         let (mut reader, mut writer) = directions(tcp, keys, Lifeline::default());
         let theirs = hello::hear(&mut reader).await?;
-        let cluster = local.identity.me().cluster;
-        let agreed = hello::negotiate(&theirs, &peer, cluster, local.versions).map_err(refused)?;
-        if !theirs.padding.is_empty() {
-            let ours = padded(hello::hello(&local.identity.me(), local.versions));
-            hello::say(&mut writer, ours).await?;
-        }
+        let agreed = local.negotiate(&theirs, &peer).map_err(refused)?;
+        let ours = padded(hello::hello(&local.identity.me(), local.versions));
+        hello::say(&mut writer, ours).await?;
         let reader = server.limited(reader.of_version(agreed.version));
         Ok::<_, NotAccepted>((peer, agreed, reader, writer.of_version(agreed.version)))
     };

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use cairn_model::NodeId;
+use cairn_model::format_version::{BELOW_FLOOR, LEVEL_FLOOR};
 use cairn_world::real::OsEntropy;
 
 use super::super::*;
@@ -161,7 +162,7 @@ fn speaking(cluster: &Cluster, identity: Identity, min: u8, max: u8) -> LocalNod
     let versions = Versions {
         min,
         max,
-        feature_level: u32::from(max),
+        feature_level: LEVEL_FLOOR + u32::from(max),
     };
     LocalNode {
         versions,
@@ -182,6 +183,37 @@ async fn refuses_versions_without_a_protocol_in_common() {
 }
 
 #[tokio::test]
+async fn a_process_below_the_floor_is_refused_as_caller_and_as_server() {
+    let cluster = Cluster::new(1);
+    let outdated = |identity| {
+        let mut local = cluster.local(identity);
+        local.versions.feature_level = LEVEL_FLOOR - 1;
+        local
+    };
+    let (server, caller) = (
+        cluster.identity(SERVER, &Role::ALL),
+        cluster.identity(CALLER, &[Role::Gateway]),
+    );
+    let (_old, address) = serve(outdated(server.clone()), heartbeats());
+    refused(
+        &call_as(cluster.local(caller.clone())),
+        address,
+        BELOW_FLOOR,
+    )
+    .await;
+
+    let local = cluster.local(server);
+    let resources = Arc::clone(&local.resources);
+    let (_new, address) = serve(local, heartbeats());
+    refused(&call_as(outdated(caller.clone())), address, BELOW_FLOOR).await;
+    assert!(resources.is_outdated(CALLER));
+    let upgraded = call_as(cluster.local(caller));
+    let peer = upgraded.peer(SERVER, &[address]);
+    peer.heartbeat(1, LONG).await.unwrap();
+    assert!(!resources.is_outdated(CALLER));
+}
+
+#[tokio::test]
 async fn neighbouring_versions_speak_the_highest_common_one() {
     let cluster = Cluster::new(1);
     let server = cluster.identity(SERVER, &Role::ALL);
@@ -190,7 +222,7 @@ async fn neighbouring_versions_speak_the_highest_common_one() {
     for (min, max, feature) in [(1, 2, 2), (2, 3, 3), (3, 4, 3)] {
         let caller = call_as(speaking(&cluster, caller.clone(), min, max));
         let peer = caller.peer(SERVER, &[address]);
-        assert_eq!(peer.feature_level(LONG).await, Ok(feature));
+        assert_eq!(peer.feature_level(LONG).await, Ok(LEVEL_FLOOR + feature));
         peer.heartbeat(1, LONG).await.unwrap();
     }
 }

@@ -107,7 +107,7 @@ impl Scene {
         secret: &[u8],
         key: &NodeKey,
         advertised: SocketAddr,
-    ) -> Result<Option<JoinChecked>, JoinError> {
+    ) -> Result<JoinChecked, JoinError> {
         let asked = CheckJoin {
             join: Some(Join {
                 secret: Bytes::copy_from_slice(secret),
@@ -137,7 +137,7 @@ async fn a_check_reaches_only_the_process_that_has_asked() {
         (others.address(), true),
         (member, true),
     ] {
-        let checked = scene.check(&SECRET, &key, address).await.unwrap().unwrap();
+        let checked = scene.check(&SECRET, &key, address).await.unwrap();
         assert_eq!(checked.is_unreached, is_unreached, "{address}");
         assert_eq!(checked.seen_as, "127.0.0.1");
     }

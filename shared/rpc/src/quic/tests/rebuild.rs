@@ -163,16 +163,6 @@ async fn each_order_of_a_batch_has_its_result() {
     }
 }
 
-/// A node refuses a batch that is too long in the same way as one of release 0.1.0 refuses every batch.
-#[tokio::test]
-async fn the_orders_of_a_refused_batch_are_sent_one_by_one() {
-    let scene = voter(LONG);
-    let count = limits::REBUILD_BATCH_MAX + 1;
-    let results = scene.client.rebuild_batch(vec![order(); count]).await;
-    assert_eq!(results, vec![Ok(Rebuilt::Written); count]);
-    assert_eq!(scene.fake.orders.lock().unwrap().len(), count);
-}
-
 #[tokio::test]
 async fn refuses_orders_of_any_but_a_voter() {
     for role in [Role::Gateway, Role::StorageNode] {
@@ -194,8 +184,10 @@ async fn refuses_orders_where_nothing_rebuilds() {
 #[tokio::test]
 async fn refuses_orders_that_are_malformed() {
     let scene = voter(LONG);
-    let bare = wire::Rebuild::default();
-    let call = Some(wire::request::Call::Rebuild(bare));
+    let orders = vec![wire::Rebuild::default()];
+    let call = Some(wire::request::Call::RebuildBatch(wire::RebuildBatch {
+        orders,
+    }));
     let request = wire::Request { call, trace: None }.encode_to_vec();
     let outcome = scene
         .peer
@@ -205,7 +197,11 @@ async fn refuses_orders_that_are_malformed() {
     let mut long = order();
     long.sources = vec![(0, DiskId([1; 16])); limits::REBUILD_SOURCES_MAX + 1];
     let outcome = scene.client.rebuild(long).await;
-    assert_eq!(outcome, Err(ShardError::Refused("too many sources")));
+    let refused = Err(ShardError::Refused("the peer could not read the call"));
+    assert_eq!(outcome, refused);
+    let count = limits::REBUILD_BATCH_MAX + 1;
+    let results = scene.client.rebuild_batch(vec![order(); count]).await;
+    assert_eq!(results, vec![refused; count]);
     assert!(scene.fake.orders.lock().unwrap().is_empty());
 }
 

@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::{
-    ChunkId, Coding, DiskId, DomainId, Incarnation, SessionId, Sha256, format_version, limits,
-};
+use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, SessionId, Sha256, limits};
 use cairn_wire::frame::FrameType;
 use cairn_wire::storage as wire;
 use prost::Message as _;
@@ -30,13 +28,7 @@ pub(super) struct Scene {
 }
 
 fn scene_of(roles: &[Role], within: Duration) -> Scene {
-    scene_between(Versions::HERE, roles, within)
-}
-
-/// Creates a server, and a caller that supports `versions`. All calls use QUIC.
-fn scene_between(versions: Versions, roles: &[Role], within: Duration) -> Scene {
-    let adapt = |local| LocalNode { versions, ..local };
-    scene_with(TcpPort::Off, adapt, roles, within)
+    scene_with(TcpPort::Off, |local| local, roles, within)
 }
 
 /// Creates a server with a TCP port.
@@ -149,20 +141,6 @@ pub(super) fn read(header: &ShardHeader, first_cell: u64, count: u32) -> ShardRe
 #[ignore = "full check: slow"]
 async fn shards_of_any_shape_round_trip() {
     let scene = scene();
-    round_trips(&scene).await;
-    scene.caller.close().await;
-    scene.server.close().await;
-}
-
-/// During an upgrade, cells are sent in frames with a checksum over the whole frame.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "full check: slow"]
-async fn a_process_of_the_version_before_has_its_shards_too() {
-    let before = Versions {
-        max: format_version::WIRE_OLDEST,
-        ..Versions::HERE
-    };
-    let scene = scene_between(before, &Role::ALL, LONG);
     round_trips(&scene).await;
     scene.caller.close().await;
     scene.server.close().await;
