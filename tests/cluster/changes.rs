@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
-use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_tests::cluster::{Cluster, GATEWAYS};
 use cairn_tests::oracle::Answer;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
@@ -23,12 +22,6 @@ const WRITERS: usize = 3;
 fn a_reader_misses_and_repeats_nothing() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();
-    eventually("the cluster logs changes", HANG_LIMIT, || {
-        match cluster.feature_level()? {
-            level if level >= LEVEL_OF_VERSIONS => Ok(()),
-            level => Err(format!("it is at level {level}")),
-        }
-    });
     let clients = cluster.clients();
     s3::make_bucket(&clients[0], BUCKET);
     let stop = AtomicBool::new(false);

@@ -3,23 +3,25 @@
 //! `level-12/five-directories.tar.gz` has the directories that [`a_new_store_is_stopped_in_the_middle_of_moves`] leaves.
 //! With an absolute path in `CAIRN_ARCHIVE`, the test packs them into this file. Directory `d` is absent and has been
 //! emptied, slots are on their way to `e` at a low rate, and the server is in maintenance.
+//!
+//! `e6f3ea21/moved.tar.gz` has a store of release 0.1.0 with the objects of [`write`]. It grew from `a`, `b` and `c` to five
+//! directories, and its moves have left their shards behind. `backup` is a backup of the metadata from before the moves.
 
 use std::os::unix::fs::MetadataExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use cairn_compat_suite::Call;
-use cairn_model::format_version::LEVEL_OF_GROWTH;
+use cairn_tests::binary;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
-use cairn_tests::{binary, skip};
 use serde_json::Value;
 
-use crate::release;
 use crate::versions::send;
+use crate::{clock, release};
 
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -114,30 +116,15 @@ fn wait_for_releases(server: &Server<'_>) {
 }
 
 #[test]
-#[ignore = "long: waits for moves of the released build, and for the feature level"]
-fn the_copies_that_moves_of_the_release_left_behind_are_freed() {
-    let Some(released) = binary::released() else {
-        return;
-    };
+#[ignore = "long: waits for compaction, and for the check after a restore"]
+fn the_copies_that_moves_of_the_first_release_left_behind_are_freed() {
     let mut site = Site::new(0);
-    site.program = Some(released);
-    use_directories(&mut site, &NAMES[..3]);
-    let server = site.start();
-    write(&server);
-    let level = number(&admin(&server, &["cluster"]), "/feature_level");
-    server.stop();
-    if level >= u64::from(LEVEL_OF_GROWTH) {
-        return skip::machine("the released build frees the copies of moved slots itself");
-    }
+    release::unpack("../e6f3ea21/moved.tar.gz", site.home());
     use_directories(&mut site, &NAMES);
-    let server = site.start();
-    wait_for_balance(&server);
-    server.stop();
-
-    site.program = None;
     let old_segments = segments(&site);
     let before = occupied_bytes(&old_segments);
     let server = site.start();
+    clock::accept(&server.client);
     wait_for_releases(&server);
     must_be_there(&server);
     let moved = u64::from(OBJECTS) * LENGTH as u64 * 3 / 2 / 4;
@@ -148,6 +135,7 @@ fn the_copies_that_moves_of_the_release_left_behind_are_freed() {
             .ok_or(format!("{now} of {before} bytes"))
     });
     server.stop();
+    must_be_restored(&site, &site.home().join("backup"));
 
     // No copy that was needed is gone, so a disk can still fail.
     site.directories.remove(1);
@@ -175,10 +163,16 @@ fn a_backup_of_the_release_is_restored_after_its_slots_have_moved() {
     wait_for_balance(&server);
     wait_for_releases(&server);
     server.stop();
+    must_be_restored(&site, &backup);
+}
+
+/// Restores a backup from before the moves.
+fn must_be_restored(site: &Site, backup: &Path) {
     let mut restore = Command::new(binary::cairn());
-    restore.args(["restore", "--backup"]).arg(&backup);
+    restore.args(["restore", "--backup"]).arg(backup);
     must_run(restore.arg(site.home().join("a")));
     let server = site.start();
+    clock::accept(&server.client);
     wait_for(&server, "cluster", "the check ends", |cluster| {
         let since = cluster.get("frozen_since").and_then(Value::as_u64);
         since.unwrap_or(0) == 0

@@ -1,10 +1,10 @@
 //! Checks that this build can use the data, the interfaces and the protocol of a released build.
 //!
 //! The upgrade tests need the program of a release in `CAIRN_RELEASED`, which `cargo xtask test` sets. One of them
-//! always runs. This runs the others, from each release:
+//! always runs. This runs the others, from the last release and beside a release that is too old:
 //!
 //! ```text
-//! cargo xtask test --long upgrade upgrade-0.4 upgrade-0.3 upgrade-0.2 upgrade-oldest
+//! cargo xtask test --long upgrade below-floor
 //! ```
 
 mod additions;
@@ -21,6 +21,7 @@ mod counters;
 mod digests_and_leases;
 mod due_chunks;
 mod export;
+mod floor;
 mod growth;
 mod level_26;
 mod level_27;

@@ -14,14 +14,31 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use cairn_model::format_version::FLOOR_RELEASE;
+use cairn_tests::{binary, skip};
+
 /// Access key of its user.
 pub(crate) const ACCESS_KEY: &str = "released";
 /// Secret key of its user.
 pub(crate) const SECRET_KEY: &str = "released-secret-key";
 
+/// The folder with the archives and lists of all releases.
+pub(crate) fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
+}
+
 fn file(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/2e85582");
-    folder.join(name)
+    folder().join("2e85582").join(name)
+}
+
+/// Returns the program in `CAIRN_RELEASED` if this build refuses to run beside it. Otherwise marks the test as skipped.
+pub(crate) fn older_program() -> Option<PathBuf> {
+    let program = binary::released()?;
+    if binary::version(&program).starts_with(FLOOR_RELEASE) {
+        skip::machine("CAIRN_RELEASED names no release below the floor");
+        return None;
+    }
+    Some(program)
 }
 
 /// Unpacks the archive of a data directory at feature level 5, with encrypted secret keys.

@@ -37,19 +37,13 @@ fn as_marked(client: &Client) -> Client {
     client.with_credentials(MARKED, MARKED_SECRET)
 }
 
-/// Adds the server itself as a target, as soon as the feature level allows it.
+/// Adds the server itself as a target.
 fn add_target(server: &Server<'_>) {
     let target = json!({
         "url": server.endpoint, "access_key": release::ACCESS_KEY, "secret_key": release::SECRET_KEY,
     });
     let add = Call::new("PUT", "v1/replication/targets/elsewhere").body(target.to_string());
-    eventually("a target can be added", HANG_LIMIT, || {
-        let response = as_released(server).send(&add);
-        let response = response.map_err(|why| why.to_string())?;
-        let is_early = response.status == 501 && response.text().contains("feature level 9");
-        assert!(response.status == 200 || is_early, "{}", response.text());
-        (!is_early).then_some(()).ok_or_else(|| response.text())
-    });
+    send(&as_released(server), &add, 200);
 }
 
 /// Writes everything that [`must_be_there`] expects, except the target.

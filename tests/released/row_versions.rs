@@ -7,7 +7,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, xml};
-use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::Site;
 use cairn_world::Clock as _;
@@ -41,13 +40,8 @@ fn position(client: &Client) -> String {
 /// Writes everything that [`must_have_them`] expects.
 fn write(client: &Client) {
     let position = position(client);
-    eventually("the log can be limited", HANG_LIMIT, || {
-        let keep = Call::new("PUT", "v1/change-log").body(r#"{"keep_changes":5000}"#);
-        let response = client.send(&keep).map_err(|why| why.to_string())?;
-        let is_early = response.status == 501 && response.text().contains("feature level 8");
-        assert!(response.status == 200 || is_early, "{}", response.text());
-        (!is_early).then_some(()).ok_or_else(|| response.text())
-    });
+    let keep = Call::new("PUT", "v1/change-log").body(r#"{"keep_changes":5000}"#);
+    send(client, &keep, 200);
     let then = RealClock::new().wall();
     std::thread::sleep(Duration::from_millis(2));
     must_put(client, OBJECT, b"newer");

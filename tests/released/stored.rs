@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use cairn_compat_suite::{Call, Client, Signing};
-use cairn_tests::cluster::{self, Cluster};
+use cairn_tests::cluster;
 use cairn_tests::contents::Contents;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::rerun;
 use cairn_tests::secrets::files_with;
 use cairn_tests::server::{Server, Site};
 
-use crate::{clock, release, versions};
+use crate::{clock, floor, release, versions};
 
 /// What the log says after that.
 const REPLACED: &str = "contains secret keys in clear text any more";
@@ -70,7 +70,6 @@ fn a_server_works_while_it_cannot_store_its_master_key() {
     let server = site.start();
     site.wait_for_output("encryption of secret keys failed");
     server.stop();
-    // Now the feature level demands the key from the start on.
     let server = site.start();
     site.wait_for_output("the store has no master key yet");
     Contents::of_release().must_be_there(&as_released(&server.client));
@@ -139,20 +138,20 @@ fn a_cluster_of_six_nodes() {
 fn open_cluster() {
     let home = cluster::home();
     release::unpack("cluster.tar.gz", home.path());
-    let directory = home.path().join("cl");
-    prepare(&directory);
-    let mut cluster = Cluster::restart_in(home, directory);
+    let mut cluster = floor::stopped_cluster(home);
     for gateway in &mut cluster.gateways {
         gateway.client = as_released(&gateway.client);
     }
     let clients = cluster.clients();
+    floor::start_without_a_voter(&mut cluster);
 
     let mut contents = Contents::of_release();
     contents.must_be_there(&clients[0]);
     clock::accept(&clients[0]);
+    (0..clients.len()).for_each(|gateway| cluster.wait_ready(gateway));
     contents.complete_uploads(&clients[1]);
     contents.go_on(&clients[0]);
-    cluster.processes().for_each(|process| process.kill_nine());
+    floor::kill_all(&mut cluster);
     cluster.processes().for_each(|process| process.start());
     (0..clients.len()).for_each(|gateway| cluster.wait_ready(gateway));
     contents.must_be_there(&clients[1]);
@@ -164,14 +163,4 @@ fn open_cluster() {
 
 fn as_released(client: &Client) -> Client {
     client.with_credentials(release::ACCESS_KEY, release::SECRET_KEY)
-}
-
-/// Completes the stored command lines of the cluster.
-fn prepare(directory: &Path) {
-    let plan = directory.join("plan.json");
-    let text = std::fs::read_to_string(&plan).expect("the plan of the cluster is readable");
-    let binary = cairn_tests::binary::cairn().display().to_string();
-    let text = text.replace("@CAIRN@", &binary);
-    let text = text.replace("@DIR@", &directory.display().to_string());
-    std::fs::write(&plan, text).expect("the plan of the cluster is writable");
 }

@@ -229,15 +229,9 @@ fn annotation(method: &str) -> Call {
     call.query("annotationName", "name")
 }
 
-/// Annotates an object of an older build. Until the feature level has risen, the refusal names the reason.
+/// Annotates an object of an older build.
 pub(crate) fn must_take_annotations(client: &Client) {
-    eventually("an object can be annotated", HANG_LIMIT, || {
-        let response = client.send(&annotation("PUT").body("text"));
-        let response = response.map_err(|why| why.to_string())?;
-        let is_early = response.status == 501 && response.text().contains("feature level 7");
-        assert!(response.status == 200 || is_early, "{}", response.text());
-        (!is_early).then_some(()).ok_or_else(|| response.text())
-    });
+    send(client, &annotation("PUT").body("text"), 200);
 }
 
 /// Packs the data directory. GNU tar keeps its sparse files small.

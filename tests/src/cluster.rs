@@ -143,21 +143,6 @@ impl Cluster {
         Self::launch(home, directory, command)
     }
 
-    /// Restarts the cluster that an earlier `cairn dev cluster` created in `directory`, which is inside
-    /// `home`.
-    ///
-    /// # Panics
-    /// The cluster does not start. The message contains its output.
-    #[must_use]
-    pub fn restart_in(home: TempDir, directory: PathBuf) -> Self {
-        let mut command = Command::new(binary::cairn());
-        command.args(["dev", "cluster"]).arg(&directory);
-        without_settings(&mut command);
-        let mut cluster = Self::launch(home, directory, command);
-        cluster.add_processes();
-        cluster
-    }
-
     fn launch(home: TempDir, directory: PathBuf, mut command: Command) -> Self {
         let log = home.path().join("dev-cluster.log");
         give_credentials(&mut command);
