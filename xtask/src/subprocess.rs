@@ -125,6 +125,8 @@ pub(crate) fn linting_cargo() -> Command {
     let mut command = cargo();
     let wrapper = Path::new(env!("CARGO_MANIFEST_DIR")).join("lint-and-compile.sh");
     command.env(WORKSPACE_WRAPPER, wrapper);
+    // The examples in documentation comments link the crates that the wrapper has compiled for fixed addresses.
+    command.env("RUSTDOCFLAGS", "-C relocation-model=static");
     command.env("CLIPPY_ARGS", format!("-D{SEPARATOR}warnings{SEPARATOR}"));
     command
 }
