@@ -6,7 +6,7 @@ use cairn_tests::patience::HANG_LIMIT;
 
 /// There are five voters, so that any two of them may be lost. All fifteen pairs can then be tested alike.
 #[test]
-#[ignore = "long: restarts fifteen pairs; cluster::slow_down and chunk_reader::tests::any_loss_of_m_shards check the rule"]
+#[ignore = "long: restarts fifteen pairs; process::lost_shards and chunk_reader::tests::any_loss_of_m_shards check the rule"]
 fn every_pair_of_six_nodes_may_be_lost() {
     let mut cluster = Cluster::with_voters(5);
     cluster.wait_whole();

@@ -15,6 +15,7 @@ use cairn_tests::server::give_credentials;
 const PLAIN: usize = 5;
 
 #[test]
+#[ignore = "long: needs a cluster; the restores of process::machines and planner::restore_tests check the rules"]
 fn a_cluster_is_restored_from_the_directory_of_one_voter() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();
@@ -70,7 +71,7 @@ fn a_cluster_is_restored_from_the_directory_of_one_voter() {
 }
 
 #[test]
-#[ignore = "long: waits for the check of all disks; process::backup and the restore from a directory check the rule"]
+#[ignore = "long: waits for the check of all disks; process::backup and process::machines check the rule"]
 fn a_cluster_without_any_metadata_is_restored_from_a_backup() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();

@@ -13,6 +13,7 @@ use cairn_tests::s3;
 const CODED: [usize; 3] = [65_536, 300_001, 3 << 20];
 
 #[test]
+#[ignore = "long: waits for many timeouts; writer::tests::an_ack_needs_receipts and nothing_is_acknowledged_before_enough_receipts check the rule"]
 fn writes_continue_without_one_killed_node_and_are_refused_without_two() {
     one_then_two(Loss::Killed);
 }

@@ -27,7 +27,7 @@ const LENGTHS: [usize; 13] = [
 ];
 
 #[test]
-#[ignore = "long: writes 200 MiB and waits for garbage collection; the simulation and the storage node's tests::compaction check the rule"]
+#[ignore = "long: writes 200 MiB and waits for garbage collection; sim::slow_upload and the storage node's tests::compaction check the rule"]
 fn the_space_of_deleted_objects_is_freed() {
     let mut cluster = Cluster::start();
     let client = cluster.client(0);

@@ -75,6 +75,7 @@ fn path(name: u64) -> String {
 }
 
 #[test]
+#[ignore = "long: fills 1.4 GiB; space::three_directories_on_one_disk and space::the_free_space_can_be_uploaded check the reserve and its option"]
 fn writes_leave_the_configured_share_of_the_disk_free() {
     let home = tempfile::tempdir().expect("the temporary directory is created");
     let disk = match SmallDisk::mount(&home.path().join("disk"), DISK_MIB) {

@@ -166,6 +166,7 @@ fn wait_for(server: &Server<'_>, job: &str, is_reached: impl Fn(&str) -> bool) {
 }
 
 #[test]
+#[ignore = "long: an_object_in_parts_goes_on_where_the_import_was_interrupted and admin::tests::imports check the rules"]
 fn an_import_is_exact_although_the_server_is_killed() {
     let old = Site::new(1);
     let source = old.start();

@@ -62,6 +62,7 @@ fn wait_until_done(server: &Server<'_>) {
 }
 
 #[test]
+#[ignore = "long: a_move_counts_each_object_once_although_the_server_is_killed and the jobs of the simulation check the rule"]
 fn a_copy_is_exact_although_the_server_is_killed_twice() {
     // If this process stalls, the job can end before a kill. Such a round passes too, but does not count.
     eventually(

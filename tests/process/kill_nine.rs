@@ -16,13 +16,13 @@ const WORKERS: u64 = 4;
 
 #[test]
 fn kills_under_mixed_load_lose_nothing() {
-    let kills = if long_run() { 300 } else { 8 };
+    let kills = if long_run() { 300 } else { 5 };
     storm(&Site::new(1), kills, random::seed(0xca1a));
 }
 
 #[test]
 fn kills_of_a_coded_server_lose_nothing() {
-    let kills = if long_run() { 100 } else { 5 };
+    let kills = if long_run() { 100 } else { 3 };
     storm(&Site::new(6), kills, random::seed(0xca1b));
 }
 

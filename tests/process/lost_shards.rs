@@ -31,11 +31,13 @@ fn two_directories_survive_flipped_bits_in_one() {
 }
 
 #[test]
+#[ignore = "long: six_directories_survive_the_loss_of_two and two_directories_survive_flipped_bits_in_one check the rule"]
 fn two_directories_survive_lost_files_of_the_other() {
     survives(2, &[0], Damage::LostFiles);
 }
 
 #[test]
+#[ignore = "long: the scenarios with two and six directories check the rule"]
 fn three_directories_survive_flipped_bits_in_one() {
     survives(3, &[2], Damage::FlippedBits);
 }

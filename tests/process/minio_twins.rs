@@ -55,6 +55,7 @@ fn a_takeover_keeps_the_behaviour() {
 }
 
 #[test]
+#[ignore = "long: import_minio::a_move_from_minio_loses_nothing has several passes, and the live import compares the behaviour"]
 fn two_passes_keep_the_behaviour() {
     compare(&["--way=two-passes", "--clock=behind"]);
 }

@@ -10,6 +10,7 @@ use cairn_metadata::Planner;
 use cairn_model::{DiskId, Incarnation, limits};
 use cairn_rpc::ShardInventory;
 use cairn_world::Clock as _;
+use cairn_world::sim::seeded_bytes;
 use futures_util::StreamExt as _;
 use http::Request;
 use http_body::Frame;
@@ -94,21 +95,13 @@ impl World {
     }
 }
 
-fn pattern(length: usize) -> Vec<u8> {
-    // All MiB are different, and therefore all chunks.
-    let bytes = (0_u32..)
-        .map(|at| (at.wrapping_mul(2_654_435_761) ^ ((at >> 20) << 13)) >> 13)
-        .map(|number| number.to_be_bytes()[3]);
-    bytes.take(length).collect()
-}
-
 #[tokio::test(start_paused = true)]
 async fn garbage_is_collected_while_a_slow_upload_goes_on() {
     let mut world = World::new().await;
     let old = Call::new("PUT", "/photos/old").body(vec![7; 70_000]);
     assert!(world.send(old).await.is_success());
     let garbage = world.shards().await[0];
-    let body = pattern(34 * MIB + 5);
+    let body = seeded_bytes(1, 34 * MIB + 5);
     let upload = world.send_slowly("/photos/slow", &body, body.len());
     world.minute().await;
     assert!(
@@ -163,7 +156,7 @@ async fn garbage_is_collected_while_a_slow_upload_goes_on() {
 #[tokio::test(start_paused = true)]
 async fn the_chunks_of_an_aborted_slow_upload_are_deleted() {
     let mut world = World::new().await;
-    let body = pattern(34 * MIB);
+    let body = seeded_bytes(1, 34 * MIB);
     let upload = world.send_slowly("/photos/slow", &body, 20 * MIB);
     while !upload.is_finished() {
         world.minute().await;

@@ -259,7 +259,7 @@ fn the_seed_determines_the_run() {
 
 #[test]
 fn random_workloads_find_no_violations_on_a_healthy_node() {
-    let seeds = if long_run() { 10 } else { 3 };
+    let seeds = if long_run() { 10 } else { 1 };
     for seed in 100..100 + seeds {
         let outcome = paused(simulate(seed, 400, &Options::default(), honest));
         assert_eq!(outcome.violations, Vec::<String>::new(), "seed {seed}");
@@ -354,6 +354,7 @@ fn lost_chunk(liar: &Liar, name: &str, _: &Call, reply: Received) -> Received {
 
 /// Each kind of falsification is tested separately.
 #[test]
+#[ignore = "long: runs seven workloads; the tests of simulated::history and simulated::workload::reads check each kind of violation"]
 fn wrong_responses_of_a_gateway_are_detected() {
     let lost_put = |number: u64, call: &Call| {
         number.is_multiple_of(11)

@@ -9,7 +9,7 @@ use crate::focus::Focus;
 
 pub(crate) const USAGE: &str =
     "usage: sim_cluster --seed N [--rounds N] [--minutes N] [--plant BUG [--control]] \
-[--sites N] [--loss] [--receipts] [--moves] [--codings] [--layouts] [--calm] [--restore] [--trace FILE] [--log FILTER]
+[--sites N] [--loss] [--receipts] [--moves] [--codings] [--layouts] [--calm] [--restore] [--brief] [--trace FILE] [--log FILTER]
        sim_cluster --list-bugs";
 
 /// Options of a run.
@@ -41,6 +41,8 @@ pub(crate) struct Options {
     pub(crate) calm: bool,
     /// Restores the cluster from a backup after each storm. Without it, the seed decides.
     pub(crate) restore: bool,
+    /// Ends after the checks of the first storm, without a restore.
+    pub(crate) brief: bool,
     /// File for all notes of the trace.
     pub(crate) trace: Option<PathBuf>,
     /// Filter for the log output.
@@ -69,6 +71,7 @@ impl Options {
             layouts: false,
             calm: false,
             restore: false,
+            brief: false,
             trace: None,
             log: None,
         };
@@ -145,6 +148,7 @@ impl Options {
             "--control" => Some(&mut self.control),
             "--calm" => Some(&mut self.calm),
             "--restore" => Some(&mut self.restore),
+            "--brief" => Some(&mut self.brief),
             "--receipts" => Some(&mut self.receipts),
             "--loss" => Some(&mut self.loss),
             _ => None,
@@ -193,6 +197,9 @@ impl Options {
         }
         if self.calm {
             command += " --calm";
+        }
+        if self.brief {
+            command += " --brief";
         }
         if self.restore {
             command += " --restore";

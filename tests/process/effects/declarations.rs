@@ -3,6 +3,7 @@
 use cairn_compat_suite::Call;
 use cairn_tests::s3::make_bucket;
 use cairn_tests::server::Site;
+use cairn_tests::skip::long_run;
 use cairn_tests::tools::{must_fail, must_run};
 use serde_json::{Value, json};
 
@@ -131,8 +132,10 @@ fn an_empty_or_wrongly_typed_value_is_refused_or_has_its_meaning() {
         json!([[]]),
     ];
     let (mut violations, mut number) = (Vec::new(), 0);
-    for pointer in pointers(&valid("valid"), "") {
-        for replacement in &replacements {
+    // The short run gives each value two of the replacements, and its neighbours the others.
+    let step = if long_run() { 1 } else { 3 };
+    for (index, pointer) in pointers(&valid("valid"), "").into_iter().enumerate() {
+        for replacement in replacements.iter().skip(index % step).step_by(step) {
             number += 1;
             let bucket = format!("bucket-{number}");
             let mut declared = valid(&bucket);

@@ -71,6 +71,7 @@ fn changes_during_an_outage_wait_and_arrive_although_both_sides_are_killed() {
 
 /// rustfs#6823, rustfs#6824: retries create further markers and versions.
 #[test]
+#[ignore = "long: waits two minutes for timeouts; replication::kills and cairn-replication's a_request_is_open_until_its_work_can_be_seen check the rule"]
 fn a_request_whose_answer_is_lost_has_its_effect_once() {
     let sites = [site(), site()];
     let mut pair = Pair::with_rule(&sites);

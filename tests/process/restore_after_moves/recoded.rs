@@ -59,6 +59,7 @@ fn must_have_coding(client: &Client, coding: &str) {
 }
 
 #[test]
+#[ignore = "long: recodes a store; compressed_chunks_are_recoded_adopted_after_a_restore_and_repaired has the same steps"]
 fn a_backup_from_before_a_recoding_restores_every_object() {
     let mut site = Site::new(DIRECTORIES);
     let mut objects = backed_up(&mut site);

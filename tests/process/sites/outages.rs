@@ -20,6 +20,7 @@ fn last_change(client: &Client) -> String {
 }
 
 #[test]
+#[ignore = "long: cairn-exchange's changes_of_an_outage_are_counted_and_arrive_in_both_directions and sites::transfers check the rules"]
 fn all_changes_of_an_outage_arrive_once_in_both_directions_although_the_sites_are_killed() {
     let places = Place::two();
     let mut pair = Pair::joined(&places);

@@ -2,8 +2,8 @@
 
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
-[--sites N] [--loss] [--receipts] [--moves] [--codings] [--layouts] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
-cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG [--control]] [--sites N] [--loss] [--receipts] [--moves] [--codings] [--layouts] [--calm] [--restore] [--trace FILE] [--log FILTER]";
+[--sites N] [--loss] [--receipts] [--moves] [--codings] [--layouts] [--calm] [--restore] [--brief]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
+cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG [--control]] [--sites N] [--loss] [--receipts] [--moves] [--codings] [--layouts] [--calm] [--restore] [--brief] [--trace FILE] [--log FILTER]";
 
 /// Options of a sweep, of a hunt or of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +42,8 @@ pub(crate) struct Options {
     pub(crate) calm: bool,
     /// Restores the cluster from a backup after every storm.
     pub(crate) restore: bool,
+    /// Ends after the checks of the first storm, without a restore.
+    pub(crate) brief: bool,
     /// Further options of the simulation, valid only for one seed.
     pub(crate) shown: Vec<String>,
 }
@@ -66,6 +68,7 @@ impl Options {
             layouts: false,
             calm: false,
             restore: false,
+            brief: false,
             shown: Vec::new(),
         }
     }
@@ -90,12 +93,20 @@ impl Options {
         }
     }
 
-    /// The seed of the short run.
+    /// The seed of the short run. The long run takes it to its end.
     pub(crate) fn of_short_test() -> Self {
+        Self {
+            brief: true,
+            ..Self::of_one_storm(1, 2)
+        }
+    }
+
+    /// The seed of the long run that runs twice.
+    pub(crate) fn of_repeated_test() -> Self {
         Self::of_one_storm(1, 2)
     }
 
-    /// The seeds of the long run.
+    /// The other seeds of the long run.
     pub(crate) fn of_long_tests() -> Vec<Self> {
         let several = [
             Self {
@@ -145,6 +156,7 @@ impl Options {
                 "--control" => options.shown.push((*word).to_owned()),
                 "--calm" => options.calm = true,
                 "--restore" => options.restore = true,
+                "--brief" => options.brief = true,
                 _ => {
                     let value = words
                         .next()
@@ -211,6 +223,7 @@ impl Options {
         words.extend(self.layouts.then(|| "--layouts".to_owned()));
         words.extend(self.calm.then(|| "--calm".to_owned()));
         words.extend(self.restore.then(|| "--restore".to_owned()));
+        words.extend(self.brief.then(|| "--brief".to_owned()));
         words
     }
 

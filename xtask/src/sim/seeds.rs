@@ -1,4 +1,4 @@
-//! The seeds of `cargo xtask test`. The long run has the seed of the short run twice, to check that it is deterministic.
+//! The seeds of `cargo xtask test`. The long run has one seed twice, to check that it is deterministic.
 
 use std::path::Path;
 use std::process::Command;
@@ -28,16 +28,16 @@ pub(super) fn jobs(program: &Path) -> Vec<Job> {
             judge,
         }
     };
-    let short = [("", Length::Short), (AGAIN, Length::Long)];
-    let short = short.map(|(suffix, length)| job(&Options::of_short_test(), suffix, length));
+    let repeated =
+        ["", AGAIN].map(|suffix| job(&Options::of_repeated_test(), suffix, Length::Long));
+    let short = [
+        Options::of_short_test(),
+        Options::of_layout(Options::SHORT_LAYOUT),
+    ];
+    let short = short.map(|options| job(&options, "", Length::Short));
     let long = Options::of_long_tests().into_iter();
     let long = long.map(|options| job(&options, "", Length::Long));
-    let layout = job(
-        &Options::of_layout(Options::SHORT_LAYOUT),
-        "",
-        Length::Short,
-    );
-    short.into_iter().chain([layout]).chain(long).collect()
+    repeated.into_iter().chain(short).chain(long).collect()
 }
 
 /// Prints the sums of the runs. Counts a test for each repeated run, which passes if its trace is that of the first.

@@ -38,6 +38,17 @@ const TOGETHER: Bounds = Bounds {
     ..Bounds::LEAST
 };
 
+/// The limits of a search that adds other events to [`TOGETHER`]. Only the long run combines them with a change of the leader.
+fn with_other_events() -> Bounds {
+    match std::env::var_os("CAIRN_LONG") {
+        Some(_) => TOGETHER,
+        None => Bounds {
+            leaders: 0,
+            ..TOGETHER
+        },
+    }
+}
+
 #[test]
 fn two_writers_a_reader_and_a_change_of_the_leader() {
     sound(
@@ -60,7 +71,7 @@ fn a_read_that_moves_to_a_newer_session_and_a_damaged_shard() {
     let bounds = Bounds {
         moves: 1,
         rots: 1,
-        ..TOGETHER
+        ..with_other_events()
     };
     sound(
         bounds,
@@ -72,7 +83,7 @@ fn a_read_that_moves_to_a_newer_session_and_a_damaged_shard() {
 fn a_chunk_that_is_claimed_instead_of_uploaded() {
     let bounds = Bounds {
         claims: true,
-        ..TOGETHER
+        ..with_other_events()
     };
     sound(bounds, &["REFUSAL_NO_SUCH_CHUNK", "two references"]);
 }

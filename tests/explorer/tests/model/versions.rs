@@ -325,6 +325,7 @@ fn versions_in_unversioned_enabled_and_suspended_buckets() {
 }
 
 #[test]
+#[ignore = "long: a large search; the state machine's apply::tests::locks check the rules"]
 fn locks_of_two_versions() {
     let bounds = Bounds {
         writes: 2,
@@ -341,6 +342,7 @@ fn locks_of_two_versions() {
 }
 
 #[test]
+#[ignore = "long: a large search; the state machine's apply::tests::annotations check the rules"]
 fn annotations_of_copies() {
     let bounds = Bounds {
         writes: 4,
