@@ -72,7 +72,10 @@ pub(super) const EVERY_TEST: Part = Part {
 };
 
 pub(super) const PARTS: &[Part] = &[
-    part("servers", &["cairn-tests/process::"]),
+    Part {
+        repeated: &["cairn-tests/process::effects::"],
+        ..part("servers", &["cairn-tests/process::"])
+    },
     part(
         "growth",
         &[
@@ -134,47 +137,15 @@ pub(super) const PARTS: &[Part] = &[
     },
     part("upgrade", &["cairn-tests/released::"]),
     Part {
-        repeated: &[
-            "cairn-tests/released::cluster_leaders::",
-            "cairn-tests/released::cluster_snapshot::a_new_leader",
-            "cairn-tests/released::cluster_snapshot::a_released_leader",
-            "cairn-tests/released::cluster_upgrade::",
-            "cairn-tests/released::growth::a_backup_of_the_release",
-            "cairn-tests/released::life::",
-            "cairn-tests/released::safe_merges::released_sites",
-        ],
-        needs: &[Need::Release("0.1.0")],
-        ..part(
-            "upgrade-oldest",
-            &[
-                "cairn-tests/released::growth::the_copies_that_moves_of_the_release",
-                "cairn-tests/released::sites::account_numbers::",
-            ],
-        )
-    },
-    Part {
-        repeated: &["cairn-tests/released::sites::upgrade::"],
-        needs: &[Need::Release("0.2.0")],
-        ..part(
-            "upgrade-0.2",
-            &[
-                "cairn-tests/released::organisations::",
-                "cairn-tests/released::sites::keys::",
-            ],
-        )
-    },
-    Part {
-        repeated: &[
-            "cairn-tests/process::minio_twins::the_moves_that_the_last_release",
-            "cairn-tests/released::cluster_upgrade::",
-        ],
-        needs: &[Need::Release("0.3.0")],
-        ..part("upgrade-0.3", &[])
-    },
-    Part {
-        repeated: &["cairn-tests/released::cluster_upgrade::"],
+        repeated: &["cairn-tests/process::minio_twins::the_moves_that_the_last_release"],
         needs: &[Need::Release("0.4.0")],
-        ..part("upgrade-0.4", &[])
+        ..part(
+            "below-floor",
+            &[
+                "cairn-tests/released::floor::members_below",
+                "cairn-tests/released::sites::floor::",
+            ],
+        )
     },
     Part {
         needs: &[Need::Brokers],
@@ -226,10 +197,12 @@ pub(super) const PARTS: &[Part] = &[
     Part {
         repeated: &[
             "cairn-exchange/lib::tests::order::a_survivor",
+            "cairn-explorer/model::sound::",
             "cairn-mirror/lib::tests::nothing_old_is_read",
             "cairn-state/lib::apply::tests::sites::histories::",
             "cairn-storage-node/lib::node::tests::crash::",
             "cairn-tests/sim::crash::",
+            "cairn-tests/sim::idle::an_idle_store",
             "cairn-tests/sim::workload::",
             "::check_tests::",
         ],
@@ -240,6 +213,7 @@ pub(super) const PARTS: &[Part] = &[
                 "cairn-explorer/",
                 "cairn-policy/",
                 "cairn-sites/",
+                "cairn-tests/sim::",
             ],
         )
     },
@@ -328,11 +302,11 @@ mod tests {
 
     #[test]
     fn a_part_repeats_short_tests_and_those_of_other_parts() {
-        let released = "cairn-tests/released";
-        let short = parts_of(released, "cluster_upgrade::a", Length::Short);
-        assert_eq!(short, ["upgrade-oldest", "upgrade-0.3", "upgrade-0.4"]);
-        let long = parts_of(released, "cluster_leaders::a", Length::Long);
-        assert_eq!(long, ["upgrade", "upgrade-oldest"]);
+        let process = "cairn-tests/process";
+        let short = parts_of(process, "kill_nine::a", Length::Short);
+        assert_eq!(short, ["server-kills"]);
+        let long = parts_of(process, "kill_nine::a", Length::Long);
+        assert_eq!(long, ["servers", "server-kills"]);
     }
 
     #[test]
