@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use cairn_api::status::REMOVED_MEMBER;
+use cairn_model::format_version::BELOW_FLOOR;
 use cairn_service::cluster::{ClusterControl, MemberState};
 use cairn_world::FaultKind;
 use serde_json::{Value, json};
@@ -88,7 +89,9 @@ fn explain(members: &[MemberState]) -> String {
     let names: Vec<&str> = silent.map(|voter| voter.address.as_str()).collect();
     let (silent, all) = (names.len(), voters.clone().count());
     let names = names.join(", ");
-    if 2 * silent > all {
+    if voters.clone().any(|voter| voter.is_outdated) {
+        format!("the metadata has no majority, because voters are refused: {BELOW_FLOOR}")
+    } else if 2 * silent > all {
         format!(
             "{silent} of {all} voters do not answer this process, so they are down or it is cut off: {names}"
         )
@@ -107,6 +110,7 @@ pub(crate) fn render(members: &[MemberState]) -> Value {
             "votes": member.votes,
             "answers": member.answers,
             "rejoins": member.rejoins,
+            "outdated": member.is_outdated,
         })
     };
     members.iter().map(member).collect()
@@ -122,12 +126,14 @@ mod tests {
             votes: true,
             answers: *answers,
             rejoins: false,
+            is_outdated: false,
         };
         let gateway = MemberState {
             address: "n9:9100".to_owned(),
             votes: false,
             answers: false,
             rejoins: false,
+            is_outdated: false,
         };
         let voters = (1..).zip(answers).map(voter);
         voters.chain([gateway]).collect()
@@ -144,6 +150,13 @@ mod tests {
             "2 of 3 voters do not answer this process, so they are down or it is cut off: n2:9100, n3:9100"
         );
         assert!(explain(&members(&[true, false])).contains("has no majority: n2:9100"));
+    }
+
+    #[test]
+    fn voters_of_an_old_release_are_not_called_offline() {
+        let mut all = members(&[true, false, false]);
+        all[1].is_outdated = true;
+        assert!(explain(&all).ends_with(BELOW_FLOOR));
     }
 
     #[test]

@@ -300,6 +300,8 @@ async fn prepare(
     directories.note_founded()?;
     let checked = metadata.check_key(true);
     checked.map_err(|error| master_key::refusal(error, &directories.paths))?;
+    let entropy = world.entropy.as_ref();
+    let root = RootChoice::find(parts, settings, entropy).await?;
     // An older release cannot open the store afterwards, so the refusals come first.
     startup_calls::reach_floor(metadata).await?;
     parts.standalone().settle_counters().await;
@@ -310,14 +312,10 @@ async fn prepare(
     }
     secure(&parts.metadata).await?;
     startup_calls::end_sessions(metadata).await?;
-    let entropy = world.entropy.as_ref();
-    let (credentials, origin) = root(parts, directories, settings, entropy).await?;
+    let root = root.store(parts, directories, settings, entropy).await?;
     let filled = fill(metadata, bootstrap, settings, entropy).await;
-    filled.map_err(|refused| origin.explain(refused, dir))?;
-    Ok(RootKeys {
-        credentials,
-        origin,
-    })
+    filled.map_err(|refused| root.origin.explain(refused, dir))?;
+    Ok(root)
 }
 
 /// Checks the directories. If a new store is forbidden, nothing is written to the mount points of missing disks.
@@ -365,51 +363,84 @@ async fn secure(metadata: &Arc<Metadata>) -> Result<(), Fatal> {
     }
 }
 
-/// The credentials of the root user, which every directory keeps.
-async fn root(
-    parts: &Parts,
-    directories: &Directories,
-    settings: &ServerSettings,
-    entropy: &dyn Entropy,
-) -> Result<(Credentials, Origin), Fatal> {
-    let stored = users::StoredRoot::read(parts.metadata.as_ref()).await?;
-    let known = stored.as_ref().map(|root| root.credentials.clone());
-    // A store is new until it has a root user, also if a first start that failed has left its files.
-    let is_new = known.is_none();
-    if is_new && settings.forbids_new_store {
-        return Err(new_store::forbidden(&settings.dirs));
+/// The credentials that the root user is to have.
+struct RootChoice {
+    keys: RootKeys,
+    source: KeySource,
+    /// `None` in a new store.
+    known: Option<Credentials>,
+}
+
+impl RootChoice {
+    /// Chooses the credentials, or refuses those that the operator has given. The metadata does not change.
+    async fn find(
+        parts: &Parts,
+        settings: &ServerSettings,
+        entropy: &dyn Entropy,
+    ) -> Result<Self, Fatal> {
+        let stored = users::StoredRoot::read(parts.metadata.as_ref()).await?;
+        let known = stored.as_ref().map(|root| root.credentials.clone());
+        // A store is new until it has a root user, also if a first start that failed has left its files.
+        if known.is_none() && settings.forbids_new_store {
+            return Err(new_store::forbidden(&settings.dirs));
+        }
+        // The credentials are read from the directory whose metadata is in use, because one that was missing for a while
+        // may have older ones.
+        let dir = &parts.dirs.found_in;
+        let recorded = stored
+            .as_ref()
+            .map_or(KeySource::Unknown, |root| root.source);
+        let is_revoked =
+            |keys: &Credentials| stored.as_ref().is_some_and(|root| root.has_replaced(keys));
+        let source = recorded.with_directory(dir, known.as_ref());
+        let (credentials, origin) = match settings.serve.gateway.preset {
+            Preset::Production => {
+                Credentials::find(dir, known.clone(), source, &is_revoked, entropy)?
+            }
+            // The keys in the environment of a test are well known too.
+            Preset::Development => {
+                Credentials::find_stored(dir, known.clone(), &is_revoked, entropy)?
+            }
+        };
+        Ok(Self {
+            keys: RootKeys {
+                credentials,
+                origin,
+            },
+            source,
+            known,
+        })
     }
-    // The credentials are read from the directory whose metadata is in use, because one that was missing for a while
-    // may have older ones.
-    let dir = &parts.dirs.found_in;
-    let recorded = stored
-        .as_ref()
-        .map_or(KeySource::Unknown, |root| root.source);
-    let is_revoked =
-        |keys: &Credentials| stored.as_ref().is_some_and(|root| root.has_replaced(keys));
-    let source = recorded.with_directory(dir, known.as_ref());
-    let (root, origin) = match settings.serve.gateway.preset {
-        Preset::Production => Credentials::find(dir, known.clone(), source, &is_revoked, entropy)?,
-        // The keys in the environment of a test are well known too.
-        Preset::Development => Credentials::find_stored(dir, known.clone(), &is_revoked, entropy)?,
-    };
-    let is_unchanged = known.as_ref() == Some(&root);
-    let source = source.after_start(origin, is_unchanged);
-    users::ensure_root(parts.metadata.as_ref(), &root, source, entropy).await?;
-    if !is_new && !is_unchanged {
-        tracing::warn!("the root credentials were replaced. {REMAINING_ACCESS}");
+
+    /// Stores the credentials in the metadata and in every directory.
+    async fn store(
+        self,
+        parts: &Parts,
+        directories: &Directories,
+        settings: &ServerSettings,
+        entropy: &dyn Entropy,
+    ) -> Result<RootKeys, Fatal> {
+        let (root, is_new) = (&self.keys.credentials, self.known.is_none());
+        let is_unchanged = self.known.as_ref() == Some(root);
+        let source = self.source.after_start(self.keys.origin, is_unchanged);
+        users::ensure_root(parts.metadata.as_ref(), root, source, entropy).await?;
+        if !is_new && !is_unchanged {
+            tracing::warn!("the root credentials were replaced. {REMAINING_ACCESS}");
+        }
+        let mut dirs = directories.paths.clone();
+        let mut fast = parts.dirs.mirror().places;
+        fast.retain(|dir| {
+            !dirs.contains(dir) && parts.dirs.has_copy(dir) && !dir_probe::is_hung(dir)
+        });
+        dirs.extend(fast);
+        for dir in &dirs {
+            root.keep(dir);
+            source.keep(dir);
+        }
+        // MinIO's volume shows that the disk is mounted.
+        if is_new && settings.serve.takeover.is_none() {
+            (settings.notify)(&Notice::StoreCreated(&directories.paths));
+        }
+        Ok(self.keys)
     }
-    let mut dirs = directories.paths.clone();
-    let mut fast = parts.dirs.mirror().places;
-    fast.retain(|dir| !dirs.contains(dir) && parts.dirs.has_copy(dir) && !dir_probe::is_hung(dir));
-    dirs.extend(fast);
-    for dir in &dirs {
-        root.keep(dir);
-        source.keep(dir);
-    }
-    // MinIO's volume shows that the disk is mounted.
-    if is_new && settings.serve.takeover.is_none() {
-        (settings.notify)(&Notice::StoreCreated(&directories.paths));
-    }
-    Ok((root, origin))
 }

@@ -216,11 +216,15 @@ fn pack(folder: &Path, program: &Path, archive: &Path) {
     let plan = plan.replace(&program.display().to_string(), "@CAIRN@");
     let plan = plan.replace(&folder.display().to_string(), "@DIR@");
     std::fs::write(file, plan).expect("the plan is writable");
+    // The reserved room of the segments becomes holes, which tar leaves out.
+    let sparse = cluster::home();
+    let mut copy = Command::new("cp");
+    copy.args(["-aT", "--sparse=always"]).arg(folder);
+    must_run(copy.arg(sparse.path().join(FOLDER)));
     let mut tar = Command::new("tar");
-    tar.arg("-czSf").arg(archive).arg("-C").arg(folder);
+    tar.arg("-czSf").arg(archive).arg("-C").arg(sparse.path());
     tar.args(["--exclude=logs", "--exclude=cluster.json"]);
-    tar.arg("--exclude=cairn-directories");
-    must_run(tar.args([&format!(r"--transform=s,^\.,{FOLDER},"), "."]));
+    must_run(tar.args(["--exclude=cairn-directories", FOLDER]));
 }
 
 #[test]
@@ -243,6 +247,9 @@ fn members_below_the_floor_are_refused_and_not_harmed() {
     cluster.gateway(1).process.wait_for_output(BELOW_FLOOR);
     let refused = other.send(&Call::new("GET", "old/100"));
     assert_eq!(refused.expect("the gateway answers").status, 503);
+    let status = admin(binary::cairn(), &other).arg("cluster").output();
+    let status = String::from_utf8(status.expect("the program starts").stderr).unwrap();
+    assert!(status.contains(BELOW_FLOOR), "{status}");
     write(&client, "meanwhile");
 
     // The attempt can be undone.

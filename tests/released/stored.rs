@@ -1,14 +1,15 @@
 //! Opens the data directories of the released build, reads everything and writes new data.
 
 use std::path::Path;
+use std::process::Command;
 
 use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::cluster;
 use cairn_tests::contents::Contents;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::rerun;
 use cairn_tests::secrets::files_with;
-use cairn_tests::server::{Server, Site};
+use cairn_tests::server::{Server, Site, without_settings};
+use cairn_tests::{binary, rerun};
 
 use crate::{clock, floor, release, versions};
 
@@ -54,6 +55,25 @@ fn must_decide_as_stored(client: &Client) {
 #[test]
 fn three_directories_of_a_server() {
     opens("three-directories.tar.gz", &["a", "b", "c"]);
+}
+
+/// The old release could not open the store after the rise.
+#[test]
+fn a_start_that_is_refused_does_not_raise_the_level() {
+    let mut site = Site::new(0);
+    release::unpack("one-directory-killed.tar.gz", site.home());
+    site.directories = vec![site.home().join("one")];
+    site.credentials_given = false;
+    let mut refused = Command::new(binary::cairn());
+    refused.args(["server", "--listen", "127.0.0.1:0"]);
+    refused.args(&site.directories);
+    without_settings(&mut refused);
+    refused.env("CAIRN_ROOT_ACCESS_KEY", release::ACCESS_KEY);
+    let refusal = refused.output().expect("the program starts").stderr;
+    let refusal = String::from_utf8_lossy(&refusal);
+    assert!(refusal.contains("together or not at all"), "{refusal}");
+    site.start().stop();
+    assert!(site.printed().contains("upgraded from feature level 3"));
 }
 
 /// The users keep their secret keys in clear text until the master key is in every directory with the metadata.

@@ -54,6 +54,7 @@ fn member(member: &Member) -> String {
     let state = match (member.answers, member.rejoins) {
         (true, false) => console::either("online", "answers"),
         (true, true) => "can NOT vote: its metadata is outdated or damaged",
+        (false, _) if member.outdated => "is refused: its release is too old",
         (false, _) => console::either("offline", "does NOT answer"),
     };
     format!("{kind} {}\t{state}", member.address)
@@ -478,6 +479,7 @@ mod tests {
                 votes: true,
                 answers: *answers,
                 rejoins: false,
+                outdated: false,
             };
             without_majority(&answers.iter().map(voter).collect::<Vec<_>>()).to_string()
         };

@@ -1,6 +1,7 @@
 //! The health check of a gateway, which also responds without a majority of the voters.
 
 use cairn_api::states::HealthState;
+use cairn_model::format_version::BELOW_FLOOR;
 use serde::{Deserialize, Serialize};
 
 use crate::Fatal;
@@ -28,13 +29,23 @@ pub(crate) struct Member {
     pub(crate) answers: bool,
     #[serde(default)]
     pub(crate) rejoins: bool,
+    #[serde(default)]
+    pub(crate) outdated: bool,
 }
 
 /// Says only what the server knows. If the voters that it does not reach are a majority, they may be serving without it.
 pub(crate) fn without_majority(members: &[Member]) -> Fatal {
     let voters = members.iter().filter(|member| member.votes);
     let silent = voters.clone().filter(|voter| !voter.answers).count();
-    if 2 * silent > voters.count() {
+    if voters.clone().any(|voter| voter.outdated) {
+        let remedy = format!(
+            "{BELOW_FLOOR}. Until a majority runs the new release, this process can also go back to the old release"
+        );
+        Fatal::new(
+            "this server refuses voters whose release is too old",
+            remedy,
+        )
+    } else if 2 * silent > voters.count() {
         Fatal::new("this server reaches no majority of the voters", CUT_OFF)
     } else {
         Fatal::new("the majority of the voters is lost", LOST)

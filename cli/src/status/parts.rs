@@ -74,6 +74,7 @@ pub(super) fn add_members(screen: &mut Screen, members: &[Member], detail: Detai
         state: match (member.answers, member.rejoins) {
             (true, false) => ONLINE,
             (true, true) => "stale metadata",
+            (false, _) if member.outdated => "release too old",
             (false, _) => "offline",
         },
         cells: vec![if member.votes { "voter" } else { "member" }.to_owned()],

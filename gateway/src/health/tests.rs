@@ -187,6 +187,7 @@ impl MemberWatch for SilentLearner {
             votes: true,
             answers: false,
             rejoins: false,
+            is_outdated: false,
         }]
     }
 }

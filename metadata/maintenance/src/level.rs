@@ -71,6 +71,10 @@ impl Level {
             });
             let reply = metadata.propose(0, 0, command).await?;
             match reply.refusal() {
+                Refusal::None if (1..LEVEL_FLOOR).contains(&self.reached) => tracing::info!(
+                    "the store is upgraded from feature level {} to {level}, so the old release cannot open it any more",
+                    self.reached
+                ),
                 Refusal::None => {
                     tracing::debug!(level, "the feature level has risen")
                 }

@@ -30,6 +30,7 @@ const DISK: u64 = 900 * MIB;
 fn store() -> PlanFacts {
     let mut cluster = cluster(4, 12);
     cluster.is_indexed = true;
+    cluster.rooms.clear();
     for (at, member) in (0..).zip(&mut cluster.disks) {
         member.node = at % 3 + 1;
         let kind = if at < 3 { DiskKind::Ssd } else { DiskKind::Hdd };

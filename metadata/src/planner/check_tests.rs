@@ -12,7 +12,7 @@ use cairn_maintenance::find_orphans::{self, FindOrphans};
 use cairn_maintenance::leader_task::LeaderTask;
 use cairn_maintenance::recheck_disks::RecheckDisks;
 use cairn_maintenance::unfreeze_deletion::UnfreezeDeletion;
-use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_CHECK_POSITIONS, LEVEL_OF_GROWTH};
+use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_GROWTH};
 use cairn_model::{ChunkId, Incarnation, limits};
 use cairn_rpc::MetadataService as _;
 use cairn_state::keyspace::check::CheckKey;
@@ -257,18 +257,14 @@ async fn a_lost_shard_of_an_upload_that_commits_after_the_check_is_found() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "full check: slow"]
-async fn a_store_without_positions_or_index_is_checked_completely() {
-    for (count, level) in [
-        (RANGE, LEVEL_OF_CHECK_POSITIONS),
-        (limits::INVENTORY_WINDOW, LEVEL_OF_GROWTH),
-    ] {
-        let rig = CheckRig::new(count + 1, level - 1).await;
-        let lost = rig.lose_some(2);
-        rig.report([0, 7, 0]);
-        finish(&mut rig.recheck()).await;
-        assert_eq!(rig.to_repair(), lost);
-        assert_eq!(rig.keys::<CheckKey>(), []);
-    }
+async fn an_older_store_is_checked_completely_before_it_is_indexed() {
+    let rig = CheckRig::new(limits::INVENTORY_WINDOW + 1, LEVEL_OF_GROWTH - 1).await;
+    crate::planner::reach_floor(&rig.metadata).await.unwrap();
+    let lost = rig.lose_some(2);
+    rig.report([0, 7, 0]);
+    finish(&mut rig.recheck()).await;
+    assert_eq!(rig.to_repair(), lost);
+    assert_eq!(rig.keys::<CheckKey>(), []);
 }
 
 #[tokio::test(start_paused = true)]

@@ -30,7 +30,6 @@ async fn older_buckets_are_counted_once_the_level_has_risen() {
     world.metadata.propose(0, 0, put).await.unwrap();
     let task = CountObjects::new(world.metadata.clone());
     let mut runner = Runner::new(world.metadata.clone(), task);
-    assert!(!is_busy(&mut runner).await, "below the level");
     assert!(usage(&world).await.counting);
     let raise = raise(FEATURE_LEVEL);
     world.metadata.propose(0, 0, raise).await.unwrap();

@@ -10,7 +10,6 @@ use cairn_maintenance::leader_task::{LeaderTask as _, Runner};
 use cairn_maintenance::recheck_disks::RecheckDisks;
 use cairn_maintenance::replica::Replica as _;
 use cairn_maintenance::unfreeze_deletion::UnfreezeDeletion;
-use cairn_model::format_version::LEVEL_OF_POOLS;
 use cairn_model::{ChunkId, DiskId, DomainId, Incarnation, SessionId, Sha256, limits};
 use cairn_rpc::{
     DiskRoute, MetadataService as _, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,
@@ -18,14 +17,13 @@ use cairn_rpc::{
 };
 use cairn_state_testing::{State, begin};
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{
-    AddDisks, BumpGeneration, Chunk, Disk, DiskStatus, RaiseLevel, Refusal, Reply,
-};
+use cairn_wire::metadata::{AddDisks, BumpGeneration, Chunk, Disk, DiskStatus, Refusal, Reply};
 use cairn_world::Clock as _;
 use tokio::sync::watch;
 
 use crate::Metadata;
 use crate::planner::audit_tests::{World, world};
+use crate::planner::reach_floor;
 
 const WHILE: Duration = Duration::from_secs(40);
 
@@ -149,6 +147,8 @@ impl Rig {
         let session = propose(0, 0, begin()).await.number;
         let put = State::with_bucket().put(session, "a", &[1]);
         propose(session, 1, put).await;
+        // The chunk is older than the index by incarnation, and no task indexes it.
+        reach_floor(&world.metadata).await.unwrap();
         let row = chunk(&world.metadata).await;
         let stamp = Incarnation::from_bytes(&row.incarnation).unwrap();
         propose(
@@ -369,19 +369,10 @@ async fn a_generation_that_was_used_before_keeps_deletion_frozen() {
 async fn deletion_stays_frozen_while_a_candidate_can_be_neither_adopted_nor_ruled_out() {
     let rig = Rig::new(&[], &[stamp(1, 90).in_pool(1)]).await;
     rig.fence(2, &[]);
-    assert!(rig.is_frozen_still().await, "the feature level is too low");
+    assert!(rig.is_frozen_still().await, "the chunks are not indexed");
     let metadata = &rig.world.metadata;
-    let raise = RaiseLevel {
-        level: LEVEL_OF_POOLS,
-        last_session: metadata.sessions().await.unwrap().last,
-        site: 1,
-    };
-    for command in [
-        Command::RaiseLevel(raise),
-        Command::IndexChunks(Default::default()),
-    ] {
-        metadata.propose(0, 0, command).await.unwrap();
-    }
+    let index = Command::IndexChunks(Default::default());
+    metadata.propose(0, 0, index).await.unwrap();
     assert!(metadata.cluster().await.unwrap().is_indexed);
     assert!(rig.is_frozen_still().await, "the node does not inspect it");
 

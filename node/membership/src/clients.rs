@@ -65,6 +65,7 @@ impl MemberWatch for Peers {
             votes: voters.contains(&node),
             answers: node == self.members.me() || self.network.is_reachable(node),
             rejoins: lock(&self.rejoining).contains(&node.0),
+            is_outdated: self.network.is_outdated(node),
         };
         addresses.map(state).collect()
     }

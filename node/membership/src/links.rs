@@ -24,7 +24,7 @@ const SLOW_FOR: Duration = Duration::from_secs(45);
 pub struct Links {
     pool: Arc<Pool>,
     members: Arc<Members>,
-    resources: Arc<Resources>,
+    pub(super) resources: Arc<Resources>,
     clock: Arc<dyn Clock>,
     uncalled: Mutex<Uncalled>,
     slow: Mutex<SlowMembers>,

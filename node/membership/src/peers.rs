@@ -40,6 +40,11 @@ pub trait PeerNetwork: Debug + Send + Sync {
         false
     }
 
+    /// Whether `node` is refused, because its release is too old.
+    fn is_outdated(&self, _node: NodeId) -> bool {
+        false
+    }
+
     /// Whether `node` runs on the same machine as this process.
     fn is_on_this_machine(&self, node: NodeId) -> bool;
 

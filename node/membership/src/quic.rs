@@ -54,6 +54,10 @@ impl PeerNetwork for QuicNetwork {
         self.pool.is_reachable(node)
     }
 
+    fn is_outdated(&self, node: NodeId) -> bool {
+        self.links.resources.is_outdated(node)
+    }
+
     fn is_slow(&self, node: NodeId) -> bool {
         self.pool.is_slow(node)
     }

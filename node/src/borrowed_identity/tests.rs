@@ -2,17 +2,23 @@ use std::sync::Mutex;
 
 use cairn_boxed::boxed;
 use cairn_dirs::identity::node_dir::Profile;
+use cairn_keys::{MasterKey, open_user};
 use cairn_membership::GROUP;
+use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_rpc::quic::{ClusterCa, ClusterId, Dispatcher, MetadataHandler, NodeKey};
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
-use cairn_wire::metadata::{Answer, ClusterAnswer, MembersAnswer, Node, Query, Reply, UsersAnswer};
+use cairn_wire::metadata::{
+    Answer, ClusterAnswer, MasterKeyAnswer, MembersAnswer, Node, Query, Reply, UsersAnswer,
+};
 use cairn_world::real::OsEntropy;
 
 use super::*;
+
+const MASTER_KEY: [u8; 32] = [5; 32];
 
 /// A fake metadata replica. It returns the members and records the commands that it receives.
 #[derive(Debug, Default)]
@@ -31,7 +37,14 @@ impl MetadataService for Replica {
     async fn query(&self, query: Query) -> Result<Answer, MetadataError> {
         let answer = match query.query {
             Some(Asked::GetMembers(_)) => Kind::Members(self.members.lock().unwrap().clone()),
-            Some(Asked::GetCluster(_)) => Kind::Cluster(ClusterAnswer::default()),
+            Some(Asked::GetCluster(_)) => Kind::Cluster(ClusterAnswer {
+                feature_level: LEVEL_FLOOR,
+                ..ClusterAnswer::default()
+            }),
+            Some(Asked::GetMasterKey(_)) => Kind::MasterKey(MasterKeyAnswer {
+                key: MASTER_KEY.to_vec().into(),
+                ..MasterKeyAnswer::default()
+            }),
             _ => Kind::Users(UsersAnswer::default()),
         };
         Ok(Answer {
@@ -97,7 +110,8 @@ async fn a_voters_directory_gives_root_new_keys() {
     let [Command::PutUser(put)] = told.as_slice() else {
         panic!("{told:?}");
     };
-    let root = put.user.clone().unwrap();
+    let mut root = put.user.clone().unwrap();
+    open_user(&MasterKey::from_bytes(&MASTER_KEY).unwrap(), &mut root).unwrap();
     assert!(
         root.root && root.id == cairn_identity::users::ROOT,
         "{}",

@@ -63,14 +63,10 @@ pub const LEVEL_OF_VERSIONS: u32 = 6;
 pub const LEVEL_OF_ANNOTATIONS: u32 = 7;
 /// From this level on, objects keep the ETags of the parts that they were made from.
 pub const LEVEL_OF_PART_ETAGS: u32 = 7;
-/// From this level on, lifecycle rules delete and move objects, and storage classes can have a coding.
-pub const LEVEL_OF_LIFECYCLE: u32 = 7;
 /// From this level on, objects can be encrypted.
 pub const LEVEL_OF_ENCRYPTION: u32 = 7;
 /// From this level on, the metadata stores jobs.
 pub const LEVEL_OF_JOBS: u32 = 7;
-/// From this level on, buckets have access logs.
-pub const LEVEL_OF_ACCESS_LOGS: u32 = 7;
 /// From this level on, imported versions keep the times of the store that they come from.
 pub const LEVEL_OF_IMPORTS: u32 = 7;
 /// From this level on, row versions are [timed](crate::TimedVersion), and everything that changes after its creation has the
@@ -95,8 +91,6 @@ pub const LEVEL_OF_DIGEST_KINDS: u32 = 13;
 pub const LEVEL_OF_TARGET_LEASES: u32 = 13;
 /// From this level on, a cluster can have several partition tables, and disks have kinds.
 pub const LEVEL_OF_POOLS: u32 = 14;
-/// From this level on, all metadata nodes answer the queries of the catalog.
-pub const LEVEL_OF_CATALOG: u32 = 15;
 /// From this level on, the checks of the leader store their positions.
 pub const LEVEL_OF_CHECK_POSITIONS: u32 = 15;
 /// From this level on, snapshots are checkpoints of the store.
@@ -105,8 +99,6 @@ pub const LEVEL_OF_CHECKPOINTS: u32 = 15;
 pub const LEVEL_OF_ATOMIC_CHANGES: u32 = 16;
 /// From this level on, buckets can have snapshots.
 pub const LEVEL_OF_BUCKET_SNAPSHOTS: u32 = 16;
-/// From this level on, chunks can be compressed.
-pub const LEVEL_OF_COMPRESSION: u32 = 17;
 /// From this level on, a site can have buckets without versioning, and buckets that it does not share.
 pub const LEVEL_OF_BUCKET_SHARING: u32 = 18;
 /// From this level on, a site can have no address, or addresses for HTTPS.
@@ -136,14 +128,10 @@ pub const LEVEL_OF_SAFE_IMPORTS: u32 = 25;
 pub const LEVEL_OF_DECLARED_BUCKETS: u32 = 26;
 /// From this level on, a move between two absent disks can get another destination.
 pub const LEVEL_OF_REDIRECTED_MOVES: u32 = 26;
-/// From this level on, objects and uploads can have SHA-512, MD5 and XXHash checksums.
-pub const LEVEL_OF_EXTENDED_CHECKSUMS: u32 = 26;
 /// From this level on, the copy of a version onto its own key can require that neither has changed.
 pub const LEVEL_OF_GUARDED_COPIES: u32 = 26;
 /// From this level on, a write can require that versioning is still enabled.
 pub const LEVEL_OF_VERSIONING_CONDITIONS: u32 = 26;
-/// From this level on, a backup target can be taken over, and has more settings than an interval and a number to keep.
-pub const LEVEL_OF_BACKUP_RETENTION: u32 = 26;
 /// From this level on, an imported version keeps the time that its source reports, and a write can require that the newest
 /// version of its key is not a client's.
 pub const LEVEL_OF_SOURCE_TIMES: u32 = 27;

@@ -78,7 +78,10 @@ fn stored_sites_that_were_united_keep_the_data_of_both_and_can_return() {
     let [east, _] = &clients;
     must_have_both(&clients);
     clients.iter().for_each(clock::accept);
-    send(east, &Call::new("DELETE", "v1/sites/west"), 200);
+    // The sites have not met since their upgrade.
+    let removal = Call::new("DELETE", "v1/sites/west");
+    send(east, &removal, 409);
+    send(east, &removal.query("force", "true"), 200);
     admin(
         east,
         "PUT",

@@ -13,6 +13,8 @@ pub struct MemberState {
     pub answers: bool,
     /// Whether it cannot vote for now, because its metadata was outdated or damaged and is rebuilt from the other voters.
     pub rejoins: bool,
+    /// Whether this process refuses the member, because its release is too old.
+    pub is_outdated: bool,
 }
 
 /// Knows which members answer.

@@ -14,6 +14,12 @@ fn cluster(disks: u8, domain: &str) -> ClusterAnswer {
         disks: (0..disks).map(disk).collect(),
         classes: vec![class],
         partition_bits: 4,
+        rooms: (0..disks)
+            .map(|name| DiskRoom {
+                disk: disk(name).disk,
+                usable: limits::GIB,
+            })
+            .collect(),
         ..ClusterAnswer::default()
     }
 }

@@ -362,7 +362,7 @@ async fn settle(repair: &mut Repair, clock: &SimClock) {
 
 /// A cluster without spare disks, so that no slot can move.
 fn tight() -> Arc<Fake> {
-    let fake = Fake::new(wide());
+    let fake = Fake::new(wide().raised());
     edit_members(&fake, |cluster| cluster.disks.truncate(4));
     fake
 }
@@ -763,7 +763,8 @@ async fn shards_on_a_next_disk_that_is_lost_are_rebuilt_on_the_current_one() {
 #[tokio::test]
 async fn a_new_disk_gets_its_share() {
     let clock = SimClock::new();
-    let fake = Fake::new(wide());
+    let fake = Fake::new(wide().raised());
+    growth::weigh(&fake);
     let mut repair = fake.repair(&clock);
     let session = fake.with(State::begin);
     for name in 1..=16 {

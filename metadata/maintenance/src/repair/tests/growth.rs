@@ -26,7 +26,7 @@ pub(super) fn raise_level(fake: &Fake) {
 }
 
 /// Gives all disks the same size.
-fn weigh(fake: &Fake) {
+pub(super) fn weigh(fake: &Fake) {
     let room = |name| DiskRoom {
         disk: disk(name),
         usable: limits::GIB,
