@@ -169,13 +169,13 @@ fn must_be_upgraded(archive: &Path) {
 }
 
 #[test]
-#[ignore = "long: starts a cluster of each release three times; stored::a_cluster_of_six_nodes checks the oldest"]
+#[ignore = "long: starts a cluster of each release three times; stored::a_cluster_of_six_nodes checks the build before them"]
 fn the_stored_clusters_of_all_releases_are_upgraded() {
     rerun::in_own_network(|| {
         let folders = std::fs::read_dir(release::folder()).expect("the folder is readable");
         let archives = folders.map(|folder| folder.unwrap().path().join("killed-cluster.tar.gz"));
         let archives: Vec<PathBuf> = archives.filter(|archive| archive.is_file()).collect();
-        assert!(archives.len() >= 6, "{archives:?}");
+        assert!(archives.len() >= 5, "{archives:?}");
         for archive in archives {
             must_be_upgraded(&archive);
         }

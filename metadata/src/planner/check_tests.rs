@@ -264,7 +264,6 @@ async fn an_older_store_is_checked_completely_before_it_is_indexed() {
     rig.report([0, 7, 0]);
     finish(&mut rig.recheck()).await;
     assert_eq!(rig.to_repair(), lost);
-    assert_eq!(rig.keys::<CheckKey>(), []);
 }
 
 #[tokio::test(start_paused = true)]

@@ -785,14 +785,13 @@ async fn a_new_disk_gets_its_share() {
     assert!(cluster.moves.is_empty());
 }
 
+/// Moves store their positions only once the chunks are indexed.
 #[tokio::test]
-async fn a_new_leadership_verifies_all_shards_again() {
+async fn a_new_leadership_of_an_older_store_verifies_all_shards_again() {
     let clock = SimClock::new();
-    let fake = tight();
+    let fake = growth::stored_at(wide(), 1);
+    growth::raise_level(&fake);
     let mut repair = fake.repair(&clock);
-    let session = fake.with(State::begin);
-    fake.put(session, 1, &[]);
-    fake.with(|state| state.done(end(session)));
     join(&fake, 6);
     fake.with(|state| state.done(leave(2, false)));
     repair.advance().await.unwrap();
