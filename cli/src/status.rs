@@ -155,7 +155,9 @@ impl StatusReport {
             Ok(status) => (self.problems, self.overview) = (status.problems, Some(status.overview)),
             Err(error) => {
                 let mut text = sentence(&error.to_string());
-                if !error.has_code("ServiceUnavailable") {
+                if error.has_code("NotFound") {
+                    text += " The server's release is too old: use its own command line, or upgrade it.";
+                } else if !error.has_code("ServiceUnavailable") {
                     text += " They need the credentials of an operator.";
                 }
                 return self.problems.push(Problem::new(

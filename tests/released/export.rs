@@ -164,10 +164,11 @@ fn every_feature_level_is_exported() {
     let names =
         archives.filter_map(|path| Some(path.strip_prefix(&released).ok()?.to_str()?.to_owned()));
     // The archive of a cluster needs its own network to start, and a backup is no data directory. The export of a
-    // takeover is incomplete, and has its own test.
+    // takeover is incomplete, and has its own test. The sites of `account_numbers` have no objects.
     let names: Vec<String> = names
         .filter(|name| name.ends_with(".tar.gz") && !name.contains("cluster"))
         .filter(|name| !name.contains("complete-backup") && !name.contains("takeover"))
+        .filter(|name| !name.contains("/account-"))
         .collect();
     assert!(names.len() > 20, "{names:?}");
     names.iter().rev().for_each(|name| exports(name));

@@ -272,7 +272,8 @@ fn members_below_the_floor_are_refused_and_not_harmed() {
     eventually("the status names the voter", HANG_LIMIT, || {
         let status = admin(binary::cairn(), &client).arg("cluster").output();
         let status = String::from_utf8(status.expect("the program starts").stdout).unwrap();
-        status.contains(BELOW_FLOOR).then_some(()).ok_or(status)
+        let is_named = status.contains("its release is too old");
+        is_named.then_some(()).ok_or(status)
     });
     replace(&mut cluster.node(forgotten).process, binary::cairn());
     cluster.wait_whole();

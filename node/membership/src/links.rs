@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_model::NodeId;
-use cairn_model::format_version::BELOW_FLOOR;
 use cairn_rpc::quic::{BrokenLink, Pool, Resources};
 use cairn_world::{Clock, Fault, FaultKind, FaultSource, lock};
 
@@ -138,7 +137,11 @@ impl FaultSource for Links {
         faults.extend(broken.filter(|link| link.age >= FAULT_AFTER).map(relayed));
         let mut refused = self.members.all_addresses();
         refused.retain(|(node, _)| self.resources.is_outdated(*node));
-        faults.extend(refused.into_iter().map(|(node, _)| outdated(node)));
+        faults.extend(
+            refused
+                .into_iter()
+                .map(|(node, address)| outdated(node, address)),
+        );
         let mut members = self.members.addresses();
         members.retain(|(node, _)| self.pool.is_reachable(*node));
         let reachable: Vec<NodeId> = members.iter().map(|(node, _)| *node).collect();
@@ -156,12 +159,17 @@ impl FaultSource for Links {
     }
 }
 
-fn outdated(node: NodeId) -> Fault {
+fn outdated(node: NodeId, address: String) -> Fault {
     Fault {
         kind: FaultKind::Link,
-        part: format!("node {:016x}", node.0),
-        problem: "this node is refused, because its release is too old".to_owned(),
-        remedy: format!("Upgrade the node: {BELOW_FLOOR}"),
+        // A gateway has no address.
+        part: if address.is_empty() {
+            format!("{:016x}", node.0)
+        } else {
+            address
+        },
+        problem: "this member runs, but is refused, because its release is too old".to_owned(),
+        remedy: "Install the release of the other members there, and restart it".to_owned(),
     }
 }
 
