@@ -53,6 +53,8 @@ export class VirtualList {
     const first = Math.max(0, Math.floor(scrollTop / HEIGHT) - MARGIN)
     const last = Math.min(this.items.length, Math.ceil((scrollTop + clientHeight) / HEIGHT) + MARGIN)
     this.space.style.height = `${this.items.length * HEIGHT}px`
+    // The active row sets this again if it is drawn.
+    this.element.removeAttribute('aria-activedescendant')
     const rows = this.items.slice(first, last).map((item, offset) => this.row(item, first + offset))
     show(this.space, rows)
     const isNear = scrollTop + 3 * clientHeight > this.items.length * HEIGHT
