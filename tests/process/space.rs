@@ -358,7 +358,10 @@ fn the_free_space_can_be_uploaded_when_another_program_has_taken_the_reserve() {
         );
         let free = store.await_free_bytes(|free| free < 100 << 20);
         assert!(free > 10 << 20, "{free}");
-        let advice = store.advice().unwrap().text;
+        let advice = eventually("the status has advice", HANG_LIMIT, || {
+            store.advice().ok_or("there is none".to_owned())
+        })
+        .text;
         assert!(!advice.starts_with("0 B"), "{advice}");
 
         let put = |seed, length: u64| {
