@@ -103,13 +103,12 @@ fn clusters_agree_after_a_cut_although_the_pulling_gateway_and_the_leaders_die()
     lines.iter().for_each(|line| line.set_cut(false));
 
     // No position behind the large version is stored, so the next gateway merges the disputes again.
-    eventually("the large version waits", HANG_LIMIT, || {
-        let sites = Call::new("GET", "v1/sites");
-        let waiting = SitePair::field(&pair.west, sites, "/peers/0/waiting_bytes");
-        // The chunks of the disputes share the limited line, so they can wait too.
-        let is_waiting = waiting.as_u64() >= Some(LARGE.length as u64);
-        is_waiting.then_some(()).ok_or(waiting.to_string())
-    });
+    SitePair::wait_for(
+        &pair.west,
+        "v1/sites",
+        "/peers/0/waiting_bytes",
+        &json!(LARGE.length),
+    );
     west.cluster.gateway(PULLING).process.kill_nine();
     for cluster in [&mut east.cluster, &mut west.cluster] {
         let leader = cluster.leader();
