@@ -80,24 +80,12 @@ pub async fn command_or(
 
 /// Raises the feature level of an older store, see [`planner::reach_floor`]. Repeats it like the other calls.
 pub async fn reach_floor(metadata: &Metadata) -> Result<(), Fatal> {
-    for attempt in 1.. {
-        match planner::reach_floor(metadata).await {
-            Ok(()) => return Ok(()),
-            Err(error) => wait(error, attempt).await?,
-        }
-    }
-    Err(Fatal::new("metadata", "no answer"))
+    repeat(|| planner::reach_floor(metadata)).await
 }
 
 /// Prepares the cluster for encrypted secret keys, see [`planner::secure`]. Repeats it like the other calls.
 pub async fn secure(metadata: &Arc<Metadata>) -> Result<(), Fatal> {
-    for attempt in 1.. {
-        match planner::secure(metadata).await {
-            Ok(()) => return Ok(()),
-            Err(error) => wait(error, attempt).await?,
-        }
-    }
-    Err(Fatal::new("metadata", "no answer"))
+    repeat(|| planner::secure(metadata)).await
 }
 
 /// Ends the sessions of the last run of a server that was killed. Its gateway was in the same process, so they are
@@ -123,6 +111,18 @@ pub async fn master_key(metadata: &dyn MetadataService) -> Result<MasterKey, Fat
             .ok_or_else(|| Fatal::new("metadata", "a master key of a wrong length")),
         _ => Err(Fatal::new("metadata", "an unexpected response")),
     }
+}
+
+async fn repeat<F>(call: impl Fn() -> F) -> Result<(), Fatal>
+where
+    F: Future<Output = Result<(), MetadataError>>,
+{
+    let mut attempt = 1;
+    while let Err(error) = call().await {
+        wait(error, attempt).await?;
+        attempt += 1;
+    }
+    Ok(())
 }
 
 async fn wait(error: MetadataError, attempt: u32) -> Result<(), Fatal> {
