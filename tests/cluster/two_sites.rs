@@ -100,6 +100,8 @@ fn clusters_agree_after_a_cut_although_the_pulling_gateway_and_the_leaders_die()
     SitePair::must(&pair.east, put("photos/both", b"east".to_vec()));
     pair.diverge(&disputes);
     SitePair::must(&pair.west, put("photos/both", b"west".to_vec()));
+    // The pulling gateway reads the limit when it renews its lease, every five seconds.
+    std::thread::sleep(std::time::Duration::from_secs(10));
     lines.iter().for_each(|line| line.set_cut(false));
 
     // No position behind the large version is stored, so the next gateway merges the disputes again.
