@@ -1,6 +1,6 @@
 //! A shard store in memory with configurable errors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::{Bytes, BytesMut};
@@ -209,13 +209,14 @@ impl ShardService for Store {
         self.check()?;
         let mut state = self.state();
         state.deletes.push((generation, deletes.len()));
-        let named = |key: &Key, stored: &Stored| {
-            key.0 == disk
-                && deletes.iter().any(|delete| {
-                    delete.incarnation == key.1 && delete.chunk == stored.trailer.chunk
-                })
-        };
-        state.shards.retain(|key, stored| !named(key, stored));
+        // A search of the list for each shard would block the test's only thread until the connection times out.
+        let named: BTreeSet<_> = deletes
+            .iter()
+            .map(|delete| (disk, delete.incarnation, delete.chunk))
+            .collect();
+        state
+            .shards
+            .retain(|key, stored| !named.contains(&(key.0, key.1, stored.trailer.chunk)));
         Ok(())
     }
 
