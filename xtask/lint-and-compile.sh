@@ -15,15 +15,13 @@ case " $* " in
   # Only these tests run for long enough to repay the passes.
   set -- "$@" -C "passes=$passes" -C "llvm-args=$inlining"
   ;;
+*" --crate-name histories "* | *" --crate-name model "*)
+  # These searches keep the optimisation of their packages.
+  ;;
 *" --test "*)
   # Cargo.toml optimises some crates for the sake of the programs that use them, and cargo would optimise their own tests
-  # too. For the crates below, that takes longer than it saves.
-  case "$CARGO_PKG_NAME" in
-  cairn-cutting | cairn-digest | cairn-erasure | cairn-keyspace | cairn-objects | cairn-s3 | cairn-state | \
-    cairn-storage-node | cairn-wire | cairn-world)
-    set -- "$@" -C opt-level=0
-    ;;
-  esac
+  # too. That takes longer than it saves.
+  set -- "$@" -C opt-level=0
   ;;
 *" opt-level="*) ;;
 *)
