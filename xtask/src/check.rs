@@ -8,12 +8,14 @@
 //! groups ─ dependencies        from cargo metadata: which crate may depend on which
 //! layers                       no cycles among the modules of the program
 //! names ─ sizes ─ sources      paths of the tree, lengths of files, and words reserved for some files
+//! comments                     public items have one
 //! outside                      references to files beside the repository
 //! shared_build ─ doc_tests     `cargo test` compiles no library again, and runs every example
 //! fields                       the numbers in the .proto files
 //! manifests ─ documents        Cargo.toml, cargo settings, pages and references to them
 //! ```
 
+mod comments;
 mod dependencies;
 mod doc_tests;
 mod documents;
@@ -162,6 +164,7 @@ fn rules_over_tree(repository: &Repository) -> Finding {
         if file.path.ends_with(".rs") {
             found.extend(sizes::violation(file));
             found.extend(sources::violations(file));
+            found.extend(comments::violations(file));
         }
         found.extend(manifests::violations(file));
     }

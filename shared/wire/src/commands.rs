@@ -90,7 +90,6 @@ pub struct CommonFields<'a> {
 
 /// A command with the sender [`Sender::Node`].
 #[derive(Clone, Copy, Debug)]
-#[expect(missing_docs, reason = "the variants are those of `Command`")]
 pub enum NodeCommand<'a> {
     MarkSuspect(&'a wire::MarkSuspect),
     MoveNode(&'a wire::MoveNode),
@@ -100,7 +99,6 @@ pub enum NodeCommand<'a> {
 
 /// A command with the scope [`Scope::Account`].
 #[derive(Clone, Copy, Debug)]
-#[expect(missing_docs, reason = "the variants are those of `Command`")]
 pub enum AccountCommand<'a> {
     PutUser(&'a wire::PutUser),
     RemoveUser(&'a wire::RemoveUser),

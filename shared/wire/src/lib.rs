@@ -24,7 +24,6 @@ pub mod rollbacks;
 pub mod successors;
 
 #[allow(
-    missing_docs,
     unreachable_pub,
     clippy::all,
     clippy::indexing_slicing,

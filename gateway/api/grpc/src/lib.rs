@@ -37,10 +37,6 @@ pub use tonic::body::Body;
 use self::call::IncomingCall;
 
 /// The messages of the package `cairn.v1`.
-#[expect(
-    missing_docs,
-    reason = "the .proto files comment only on what is not obvious"
-)]
 pub mod messages {
     include!(concat!(env!("OUT_DIR"), "/cairn.v1.rs"));
 }

@@ -5,7 +5,6 @@ use serde::Serialize;
 /// What became of a record. `kind` is, for example, `user` or `member of`.
 #[derive(Serialize)]
 #[serde(tag = "action", rename_all = "snake_case")]
-#[expect(missing_docs, reason = "`line` describes each variant")]
 pub enum Event<'a> {
     Added {
         kind: &'a str,
