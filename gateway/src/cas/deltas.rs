@@ -9,8 +9,8 @@ use std::ops::Range;
 use axum::body::Body;
 use bytes::Bytes;
 use cairn_cutting::delta::{BlockGrid, BlockSummer, InvalidPatch, Patch};
+use cairn_data::Frames;
 use cairn_data::read_body::ReadBody;
-use cairn_data::{Frames, error};
 use cairn_model::Sha256;
 use cairn_model::limits::{
     PATCH_LEN_MAX, PATCH_SOURCES_MAX, SUMMED_BLOCK_LEN_MAX, SUMMED_BLOCK_LEN_MIN,
@@ -71,7 +71,7 @@ fn reserve_memory(caller: &Caller, bytes: usize) -> Result<Reservation<'_>, S3Er
 
 async fn next_piece(body: &mut Option<ReadBody>) -> Result<Option<Bytes>, S3Error> {
     match body {
-        Some(body) => body.next().await.transpose().map_err(error::of_aborted),
+        Some(body) => body.next().await.transpose().map_err(S3Error::from),
         None => Ok(None),
     }
 }

@@ -3,7 +3,6 @@
 //! The request uses a preference of RFC 7240, because other stores and 0.2.0 ignore it. They would refuse an unknown header
 //! that begins with `x-cairn-`. Requests without the preference pay nothing for the check.
 
-use cairn_data::error;
 use cairn_s3::S3Error;
 use cairn_s3::api::Response;
 use cairn_wire::metadata as wire;
@@ -34,11 +33,7 @@ pub(super) async fn of_object(
 /// Tells the reader of a listing whether it has to ask about each object.
 pub(super) async fn of_listing(call: &Call, response: &mut Response) -> Result<(), S3Error> {
     let is_doubtful = call.service().path.may_have_unreadable_data().await;
-    let verdict = if is_doubtful.map_err(error::of_query)? {
-        "unknown"
-    } else {
-        "readable"
-    };
+    let verdict = if is_doubtful? { "unknown" } else { "readable" };
     let verdict = HeaderValue::from_static(verdict);
     response.headers_mut().insert(VERDICT, verdict);
     Ok(())

@@ -8,8 +8,9 @@ use cairn_archive::{StoredChunk, WantedChunk};
 use cairn_backup_jobs::BackupError;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::metadata::QueryError;
-use cairn_data::{ReadError, error, stored_chunk};
+use cairn_data::{ReadError, stored_chunk};
 use cairn_model::{ChunkId, Incarnation};
+use cairn_objects::S3Error;
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_world::lock;
@@ -107,8 +108,8 @@ impl ChunkSource {
             }
             return match failure {
                 // Without the metadata, nothing is known about the chunk.
-                ReadError::Query(error) => Err(error::of_query(error).into()),
-                ReadError::Busy => Err(error::of_read(ReadError::Busy).into()),
+                ReadError::Query(error) => Err(S3Error::from(error).into()),
+                ReadError::Busy => Err(S3Error::from(ReadError::Busy).into()),
                 ReadError::Lost | ReadError::Unavailable if row.live => Ok(None),
                 ReadError::Lost | ReadError::Unavailable => Err(BackupError::Outdated),
             };

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use cairn_archive::Connection;
 use cairn_backup_jobs::BackupError;
-use cairn_data::error;
 use cairn_objects::S3Error;
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
@@ -98,8 +97,7 @@ async fn find(service: &Service, bucket: &str, key: &str) -> Result<wire::FoundA
         key: key.as_bytes().to_vec().into(),
         ..wire::FindObject::default()
     };
-    let found = service.path.metadata.find(query).await;
-    found.map_err(error::of_query)
+    Ok(service.path.metadata.find(query).await?)
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! How much the change log keeps.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::metadata as wire;
@@ -70,7 +69,7 @@ impl ClusterControl<'_> {
             origin: None,
         });
         let session = self.enter().await?;
-        session.propose(command).await.map_err(error::of_commit)?;
+        session.propose(command).await?;
         self.change_log().await
     }
 }

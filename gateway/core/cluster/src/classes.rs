@@ -1,7 +1,6 @@
 //! The codings of storage classes.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::Coding;
 use cairn_objects::storage_class::{self, STANDARD, rank};
@@ -32,7 +31,7 @@ impl ClusterControl<'_> {
         if rank(name).is_some() {
             return Ok(());
         }
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         if view.own_classes.iter().any(|own| own == name) {
             Ok(())
         } else {
@@ -126,13 +125,13 @@ impl ClusterControl<'_> {
                 Code::ServiceUnavailable,
                 "the cluster has just changed, or is being checked after a restore",
             ),
-            error => error::of_commit(error),
+            error => error.into(),
         })?;
         // This gateway need not wait until it reads the cluster again.
         let views = &self.path.views;
-        let view = views.get().await.map_err(error::of_query)?;
-        let newer = views.newer_than(Some(&view)).await;
-        newer.map(drop).map_err(error::of_query)
+        let view = views.get().await?;
+        views.newer_than(Some(&view)).await?;
+        Ok(())
     }
 }
 

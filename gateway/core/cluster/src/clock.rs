@@ -4,7 +4,6 @@
 //! The cause can be a wrong clock, or servers that were down for so long.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -55,7 +54,7 @@ impl ClusterControl<'_> {
     pub async fn accept_clock(&self) -> Result<ClockInfo, S3Error> {
         let session = self.enter().await?;
         let command = Command::AcceptClock(wire::AcceptClock::default());
-        session.propose(command).await.map_err(error::of_commit)?;
+        session.propose(command).await?;
         self.cluster_clock().await
     }
 }

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
-use cairn_model::{Coding, DiskId, NodeId};
+use cairn_model::{Coding, DiskId, DomainLevel, NodeId};
 use cairn_objects::S3Error;
 use cairn_objects::storage_class::{self, STANDARD};
 use cairn_placement::survival::{CodingFacts, OldCoding, Part};
-use cairn_placement::{Candidate, DomainLevel, ShardSpread, Survival, advice, founding};
+use cairn_placement::{Candidate, ShardSpread, Survival, advice, founding};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::DiskKind;
 use cairn_wire::metadata::entry::Command;
@@ -128,12 +127,7 @@ impl ClusterControl<'_> {
             shards_per_domain: change.shards_per_domain.map_or(0, u32::from),
             kind: change.kind.map(i32::from),
         };
-        let plan = self
-            .path
-            .metadata
-            .plan_coding(asked)
-            .await
-            .map_err(error::of_query)?;
+        let plan = self.path.metadata.plan_coding(asked).await?;
         if plan.command.is_none() {
             return Err(invalid(plan.refusal));
         }

@@ -1,7 +1,6 @@
 //! The CORS origins of buckets without rules.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::view::{CORS_ORIGINS, cors_origins};
 use cairn_objects::S3Error;
 use cairn_objects::settings::Cors;
@@ -41,16 +40,9 @@ impl ClusterControl<'_> {
             extra,
             ..wire::PutSettings::default()
         });
-        self.enter()
-            .await?
-            .propose(command)
-            .await
-            .map_err(error::of_commit)?;
+        self.enter().await?.propose(command).await?;
         let views = &self.path.views;
-        views
-            .newer_than(views.cached().as_ref())
-            .await
-            .map_err(error::of_query)?;
+        views.newer_than(views.cached().as_ref()).await?;
         Ok(())
     }
 }

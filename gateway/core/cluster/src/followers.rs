@@ -1,7 +1,6 @@
 //! Measures the data of a storage class that follows `STANDARD`, for the plan of its first coding. The chunk rows do not
 //! know such a class, so this lists the versions.
 
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_objects::storage_class::STANDARD;
@@ -43,8 +42,7 @@ impl ClusterControl<'_> {
             let Some(query) = versions.take() else {
                 break;
             };
-            let page = metadata.versions(query.clone()).await;
-            let page = page.map_err(error::of_query)?;
+            let page = metadata.versions(query.clone()).await?;
             for listed in &page.versions {
                 let named = listed.storage_class.as_str();
                 if listed.length > limits::INLINE_LEN_MAX && pools.ruling(named) == STANDARD {
@@ -68,8 +66,7 @@ impl ClusterControl<'_> {
     ) -> Result<Option<wire::ListVersions>, S3Error> {
         let metadata = &self.path.metadata;
         loop {
-            let page = metadata.usages(buckets.clone()).await;
-            let Some(next) = page.map_err(error::of_query)?.usages.pop() else {
+            let Some(next) = metadata.usages(buckets.clone()).await?.usages.pop() else {
                 return Ok(None);
             };
             buckets.after.clone_from(&next.name);
@@ -77,7 +74,7 @@ impl ClusterControl<'_> {
                 name: next.name,
                 known_settings: None,
             };
-            let mut found = metadata.bucket(asked).await.map_err(error::of_query)?;
+            let mut found = metadata.bucket(asked).await?;
             if let Some(bucket) = found.buckets.pop() {
                 return Ok(Some(wire::ListVersions {
                     bucket: bucket.id,

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -21,7 +20,7 @@ impl ClusterControl<'_> {
             ..wire::PutSafeguards::default()
         });
         let session = self.enter().await?;
-        let committed = session.propose(command).await;
-        committed.map(drop).map_err(error::of_commit)
+        session.propose(command).await?;
+        Ok(())
     }
 }

@@ -48,9 +48,9 @@ mod tuning;
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
+use cairn_data::DataPath;
 use cairn_data::session::{Entered, Sessions};
 pub use cairn_data::view::CORS_ORIGINS;
-use cairn_data::{DataPath, error};
 use cairn_objects::S3Error;
 pub use cairn_placement::Survival;
 pub use cairn_placement::capacity::UnusableReason;
@@ -83,7 +83,7 @@ pub struct ClusterControl<'a> {
 
 impl ClusterControl<'_> {
     async fn enter(&self) -> Result<Entered, S3Error> {
-        self.sessions.enter().await.map_err(error::of_commit)
+        Ok(self.sessions.enter().await?)
     }
 
     /// Reads the row of the cluster.
@@ -92,8 +92,7 @@ impl ClusterControl<'_> {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn read_cluster(&self) -> Result<wire::ClusterAnswer, S3Error> {
-        let answer = self.path.metadata.cluster(wire::GetCluster {}).await;
-        answer.map_err(error::of_query)
+        Ok(self.path.metadata.cluster(wire::GetCluster {}).await?)
     }
 
     /// Reads the status of a metadata replica.
@@ -102,7 +101,6 @@ impl ClusterControl<'_> {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn read_status(&self) -> Result<wire::StatusAnswer, S3Error> {
-        let answer = self.path.metadata.status(wire::GetStatus {}).await;
-        answer.map_err(error::of_query)
+        Ok(self.path.metadata.status(wire::GetStatus {}).await?)
     }
 }

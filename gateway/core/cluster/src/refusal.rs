@@ -4,8 +4,6 @@ use cairn_data::metadata::CommitError;
 use cairn_objects::S3Error;
 use cairn_wire::metadata::Refusal;
 
-use crate::error;
-
 /// How to go on if unreadable data keeps a disk in the cluster.
 const UNREADABLE: &str = "One unreadable chunk is enough to keep a disk: `cairn admin lost` lists the objects to upload again or to delete.";
 
@@ -130,13 +128,13 @@ impl From<S3Error> for ClusterError {
 impl From<CommitError> for ClusterError {
     fn from(error: CommitError) -> Self {
         let CommitError::Refused { refusal, .. } = &error else {
-            return Self::Other(error::of_commit(error));
+            return Self::Other(error.into());
         };
         match refusal {
             Refusal::NoSuchDisk => Self::NotNow(Obstacle::NoSuchDisk),
             Refusal::NoSuchNode => Self::NotNow(Obstacle::NoSuchNode),
             Refusal::DeletionFrozen => Self::NotNow(Obstacle::DeletionFrozen),
-            _ => Self::Other(error::of_commit(error)),
+            _ => Self::Other(error.into()),
         }
     }
 }

@@ -1,7 +1,6 @@
 //! The release of a store that was restored from a complete backup.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -17,7 +16,7 @@ impl ClusterControl<'_> {
     pub async fn release_restore(&self) -> Result<(), S3Error> {
         let session = self.enter().await?;
         let command = Command::ReleaseRestore(wire::ReleaseRestore::default());
-        session.propose(command).await.map_err(error::of_commit)?;
+        session.propose(command).await?;
         // This refreshes the view, so that the background work of this gateway begins at once.
         self.path.views.is_unreleased().await.map(drop)
     }

@@ -1,7 +1,6 @@
 //! The state of repair and balancing, with the sentences that the command line and the console show.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_placement::amounts::{duration, rate, size};
@@ -72,8 +71,7 @@ impl ClusterControl<'_> {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn read_repair(&self) -> Result<wire::RepairAnswer, S3Error> {
-        let answer = self.path.metadata.repair(wire::GetRepair {});
-        answer.await.map_err(error::of_query)
+        Ok(self.path.metadata.repair(wire::GetRepair {}).await?)
     }
 
     /// Describes the repair.

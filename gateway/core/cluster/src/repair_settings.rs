@@ -1,7 +1,6 @@
 //! Changes the pace of the repair, when it begins, and which nodes are in maintenance.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_placement::amounts;
@@ -63,7 +62,7 @@ impl ClusterControl<'_> {
     pub async fn change_repair(&self, change: RepairChange) -> Result<RepairInfo, S3Error> {
         let command = Command::PutRepairSettings(change.command()?);
         let session = self.enter().await?;
-        session.propose(command).await.map_err(error::of_commit)?;
+        session.propose(command).await?;
         self.repair_info().await
     }
 

@@ -1,7 +1,6 @@
 //! Asks whether a node may be stopped.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 
@@ -15,6 +14,6 @@ impl ClusterControl<'_> {
     #[boxed]
     pub async fn check_stop(&self, node: u64) -> Result<wire::StopAnswer, S3Error> {
         let answer = self.path.metadata.check_stop(wire::CheckStop { node });
-        answer.await.map_err(error::of_query)
+        Ok(answer.await?)
     }
 }

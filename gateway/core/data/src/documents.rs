@@ -16,8 +16,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::metadata::Metadata;
+use crate::reader_row;
 use crate::session::Sessions;
-use crate::{error, reader_row};
 
 /// How often an unconditional change is tried. A background job may update the same document at that moment.
 const CONFLICT_TRIES: u32 = 8;
@@ -90,7 +90,7 @@ impl DocumentStore {
         let query = wire::GetReader {
             name: name.to_owned(),
         };
-        self.metadata.reader(query).await.map_err(error::of_query)
+        Ok(self.metadata.reader(query).await?)
     }
 
     /// Reads a document, if it exists.
@@ -144,8 +144,7 @@ impl DocumentStore {
                 prefix: prefix.to_owned(),
                 after: all.last().map(|last| last.name.clone()).unwrap_or_default(),
             };
-            let page = self.metadata.readers(query).await;
-            let page = page.map_err(error::of_query)?;
+            let page = self.metadata.readers(query).await?;
             for row in page.readers {
                 all.push(StoredDocument {
                     document: parse(&row.name, &row.document)?,

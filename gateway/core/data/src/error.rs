@@ -16,16 +16,17 @@ pub(crate) const AWAITS_DISKS: &str =
     "the cluster has no partition table, because it waits for disks";
 
 /// Tells a client what a failed query means.
-#[must_use]
-pub fn of_query(error: QueryError) -> S3Error {
-    if matches!(&error, QueryError::Unavailable(why) if why == AWAITS_DISKS) {
-        tracing::debug!(%error, "a query failed");
-    } else {
-        tracing::warn!(%error, "a query failed");
-    }
-    match error {
-        QueryError::Unavailable(_) => S3Error::new(Code::ServiceUnavailable),
-        QueryError::Protocol(_) => S3Error::new(Code::InternalError),
+impl From<QueryError> for S3Error {
+    fn from(error: QueryError) -> Self {
+        if matches!(&error, QueryError::Unavailable(why) if why == AWAITS_DISKS) {
+            tracing::debug!(%error, "a query failed");
+        } else {
+            tracing::warn!(%error, "a query failed");
+        }
+        match error {
+            QueryError::Unavailable(_) => Self::new(Code::ServiceUnavailable),
+            QueryError::Protocol(_) => Self::new(Code::InternalError),
+        }
     }
 }
 
@@ -41,29 +42,30 @@ pub fn unless_replaced<T>(outcome: Result<T, CommitError>) -> Result<Option<T>, 
             refusal: Refusal::RowChanged,
             ..
         }) => Ok(None),
-        Err(refused) => Err(of_commit(refused)),
+        Err(refused) => Err(refused.into()),
     }
 }
 
 /// Tells a client why a command was not carried out.
-#[must_use]
-pub fn of_commit(error: CommitError) -> S3Error {
-    match error {
-        CommitError::Refused { refusal, detail } => of_refusal(refusal, &detail),
-        CommitError::RetryUpload => S3Error::new(Code::ServiceUnavailable),
-        CommitError::Unknown => {
-            tracing::warn!("the outcome of a request stayed unknown");
-            let message = "The metadata did not confirm the change, which may still take effect. Please try again.";
-            S3Error::because(Code::ServiceUnavailable, message)
-        }
-        CommitError::Unavailable(why) => {
-            tracing::warn!(why, "metadata is unavailable");
-            S3Error::new(Code::ServiceUnavailable)
-        }
-        CommitError::Full => S3Error::new(Code::InsufficientStorage),
-        CommitError::Protocol(why) => {
-            tracing::error!(why, "metadata refused the protocol");
-            S3Error::new(Code::InternalError)
+impl From<CommitError> for S3Error {
+    fn from(error: CommitError) -> Self {
+        match error {
+            CommitError::Refused { refusal, detail } => of_refusal(refusal, &detail),
+            CommitError::RetryUpload => Self::new(Code::ServiceUnavailable),
+            CommitError::Unknown => {
+                tracing::warn!("the outcome of a request stayed unknown");
+                let message = "The metadata did not confirm the change, which may still take effect. Please try again.";
+                Self::because(Code::ServiceUnavailable, message)
+            }
+            CommitError::Unavailable(why) => {
+                tracing::warn!(why, "metadata is unavailable");
+                Self::new(Code::ServiceUnavailable)
+            }
+            CommitError::Full => Self::new(Code::InsufficientStorage),
+            CommitError::Protocol(why) => {
+                tracing::error!(why, "metadata refused the protocol");
+                Self::new(Code::InternalError)
+            }
         }
     }
 }
@@ -159,29 +161,30 @@ pub fn quota_exceeded(whose: &str) -> S3Error {
 }
 
 /// Tells a client why its body was not stored.
-#[must_use]
-pub fn of_write(error: WriteError) -> S3Error {
-    match error {
-        WriteError::NotEnoughDisks { missing } => not_enough_disks(&missing),
-        WriteError::Full => S3Error::new(Code::InsufficientStorage),
-        WriteError::NoDescriptors => S3Error::because(
-            Code::SlowDown,
-            "A server has run out of file descriptors, so the object cannot be stored. Please try again.",
-        ),
-        WriteError::NoMemory => S3Error::because(
-            Code::SlowDown,
-            "Other uploads use all memory of the server. Send fewer at the same time.",
-        ),
-        WriteError::Overloaded => S3Error::because(
-            Code::SlowDown,
-            "Too many uploads are waiting for the disks. Send fewer at the same time.",
-        ),
-        WriteError::Body(error) => error,
-        WriteError::Commit(error) => of_commit(error),
-        WriteError::Query(error) => of_query(error),
-        WriteError::Internal(why) => {
-            tracing::error!(why, "a write failed");
-            S3Error::new(Code::InternalError)
+impl From<WriteError> for S3Error {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::NotEnoughDisks { missing } => not_enough_disks(&missing),
+            WriteError::Full => Self::new(Code::InsufficientStorage),
+            WriteError::NoDescriptors => Self::because(
+                Code::SlowDown,
+                "A server has run out of file descriptors, so the object cannot be stored. Please try again.",
+            ),
+            WriteError::NoMemory => Self::because(
+                Code::SlowDown,
+                "Other uploads use all memory of the server. Send fewer at the same time.",
+            ),
+            WriteError::Overloaded => Self::because(
+                Code::SlowDown,
+                "Too many uploads are waiting for the disks. Send fewer at the same time.",
+            ),
+            WriteError::Body(error) => error,
+            WriteError::Commit(error) => error.into(),
+            WriteError::Query(error) => error.into(),
+            WriteError::Internal(why) => {
+                tracing::error!(why, "a write failed");
+                Self::new(Code::InternalError)
+            }
         }
     }
 }
@@ -205,32 +208,34 @@ fn not_enough_disks(missing: &[DiskId]) -> S3Error {
 }
 
 /// Tells a client why a transfer inside of the gateway was aborted.
-#[must_use]
-pub fn of_aborted(error: Aborted) -> S3Error {
-    match error {
-        Aborted::Read(error) => of_read(error),
-        Aborted::Short => {
-            tracing::error!("an object is shorter than its row says");
-            S3Error::new(Code::InternalError)
+impl From<Aborted> for S3Error {
+    fn from(error: Aborted) -> Self {
+        match error {
+            Aborted::Read(error) => error.into(),
+            Aborted::Short => {
+                tracing::error!("an object is shorter than its row says");
+                Self::new(Code::InternalError)
+            }
         }
     }
 }
 
 /// Tells a client why an object cannot be read. SDKs repeat a request after a 503, and not after `DataLost`.
-#[must_use]
-pub fn of_read(error: ReadError) -> S3Error {
-    match error {
-        ReadError::Lost => S3Error::new(Code::DataLost),
-        ReadError::Unavailable => S3Error::because(
-            Code::ServiceUnavailable,
-            "Too few shards of the data are available now. Please try again. The operator can see the cause with \
-             `cairn admin repair`.",
-        ),
-        ReadError::Busy => S3Error::because(
-            Code::SlowDown,
-            "Too many reads are waiting for the disks. Send fewer at the same time.",
-        ),
-        ReadError::Query(error) => of_query(error),
+impl From<ReadError> for S3Error {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Lost => Self::new(Code::DataLost),
+            ReadError::Unavailable => Self::because(
+                Code::ServiceUnavailable,
+                "Too few shards of the data are available now. Please try again. The operator can see the cause with \
+                 `cairn admin repair`.",
+            ),
+            ReadError::Busy => Self::because(
+                Code::SlowDown,
+                "Too many reads are waiting for the disks. Send fewer at the same time.",
+            ),
+            ReadError::Query(error) => error.into(),
+        }
     }
 }
 
@@ -243,7 +248,7 @@ mod tests {
         let missing: Vec<DiskId> = (1..=9).map(|name| DiskId([name; 16])).collect();
         let said = |missing: &[DiskId]| {
             let missing = missing.to_vec();
-            let error = of_write(WriteError::NotEnoughDisks { missing });
+            let error = S3Error::from(WriteError::NotEnoughDisks { missing });
             assert_eq!(error.code(), Code::SlowDown, "SDKs try again");
             error.message().to_owned()
         };

@@ -10,7 +10,6 @@ use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 use serde::Serialize;
 
-use crate::error;
 use crate::metadata::CommitError;
 use crate::session::Sessions;
 
@@ -55,13 +54,13 @@ async fn propose(
     sessions: &Arc<Sessions>,
     command: wire::PutReader,
 ) -> Result<Option<Bytes>, S3Error> {
-    let session = sessions.enter().await.map_err(error::of_commit)?;
+    let session = sessions.enter().await?;
     match session.propose(Command::PutReader(command)).await {
         Ok(reply) => Ok(Some(reply.version)),
         Err(CommitError::Refused {
             refusal: Refusal::RowChanged,
             ..
         }) => Ok(None),
-        Err(refused) => Err(error::of_commit(refused)),
+        Err(refused) => Err(refused.into()),
     }
 }

@@ -9,13 +9,11 @@ use std::sync::{Arc, OnceLock, RwLock};
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_model::{Coding, DiskId, NodeId};
+use cairn_model::{Coding, DiskId, DomainLevel, NodeId};
 use cairn_objects::lifecycle::Day;
 use cairn_objects::storage_class::rank;
 use cairn_objects::{Code, S3Error};
-use cairn_placement::{
-    DomainLevel, LossRule, PartitionRow, PartitionTable, PoolTables, ShardSpread, Slot,
-};
+use cairn_placement::{LossRule, PartitionRow, PartitionTable, PoolTables, ShardSpread, Slot};
 use cairn_wire::metadata as wire;
 use cairn_wire::pools::{PoolCoding, PoolSet, STANDARD};
 use cairn_world::{Clock, TaskBoard, buggify, read_lock, write_lock};
@@ -449,11 +447,11 @@ impl Views {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn has_level(&self, level: u32) -> Result<bool, S3Error> {
-        let mut view = self.get().await.map_err(error::of_query)?;
+        let mut view = self.get().await?;
         if view.feature_level < level {
             // The level may have risen since the view was read.
             let newer = self.newer_than(Some(&view)).await;
-            view = newer.map_err(error::of_query)?;
+            view = newer?;
         }
         Ok(view.feature_level >= level)
     }
@@ -486,11 +484,11 @@ impl Views {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn is_unreleased(&self) -> Result<bool, S3Error> {
-        let mut view = self.get().await.map_err(error::of_query)?;
+        let mut view = self.get().await?;
         if view.is_unreleased {
             // Another gateway may have released the store since the view was read.
             let newer = self.newer_than(Some(&view)).await;
-            view = newer.map_err(error::of_query)?;
+            view = newer?;
         }
         Ok(view.is_unreleased)
     }

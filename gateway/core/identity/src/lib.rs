@@ -35,7 +35,6 @@ pub mod users;
 use std::sync::{Arc, OnceLock};
 
 use cairn_data::documents::DocumentStore;
-use cairn_data::error;
 use cairn_data::metadata::Metadata;
 use cairn_data::session::{Entered, Sessions};
 use cairn_data::view::Views;
@@ -137,11 +136,10 @@ impl Identities {
     }
 
     async fn enter(&self) -> Result<Entered, S3Error> {
-        self.sessions.enter().await.map_err(error::of_commit)
+        Ok(self.sessions.enter().await?)
     }
 
     async fn cluster(&self) -> Result<wire::ClusterAnswer, S3Error> {
-        let answer = self.metadata.cluster(wire::GetCluster {}).await;
-        answer.map_err(error::of_query)
+        Ok(self.metadata.cluster(wire::GetCluster {}).await?)
     }
 }

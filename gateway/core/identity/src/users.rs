@@ -11,7 +11,6 @@ pub use transient_keys::TransientKeys;
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::{DomainId, typed};
 use cairn_objects::{S3Error, SecretKey, Timestamp};
 use cairn_policy::Policy;
@@ -123,8 +122,7 @@ impl Identities {
             access_key: access_key.to_owned(),
             sealed: true,
         };
-        let answer = self.metadata.user(query).await;
-        let stored = answer.map_err(error::of_query)?.users.pop();
+        let stored = self.metadata.user(query).await?.users.pop();
         let is_secret_unknown = stored.is_none() && self.accepts_any_key();
         let found = match stored {
             Some(stored) => Some(stored),

@@ -4,7 +4,6 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause};
 use cairn_data::session::Lease;
@@ -385,7 +384,7 @@ impl Held<'_> {
         });
         // The job is paused before its row says so, because a job with this mark that is not paused counts as resumed.
         if let Err(refused) = self.lease.session().propose(command).await {
-            return self.wait_after(&error::of_commit(refused)).await;
+            return self.wait_after(&S3Error::from(refused)).await;
         }
         tracing::warn!(job = self.name, reason, "a job was paused");
         self.progress.keys = KeyRule::Lacking;

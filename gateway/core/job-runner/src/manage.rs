@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause};
 use cairn_data::session::Entered;
@@ -102,14 +101,14 @@ impl From<S3Error> for JobError {
 impl From<CommitError> for JobError {
     fn from(refused: CommitError) -> Self {
         let CommitError::Refused { refusal, .. } = &refused else {
-            return Self::Other(error::of_commit(refused));
+            return Self::Other(refused.into());
         };
         match refusal {
             Refusal::InUse => Self::NameTaken,
             Refusal::TooMany => Self::TooMany,
             Refusal::NoSuchKey => Self::NoSuchJob,
             Refusal::PreconditionFailed => Self::NotNow("the job is done or cancelled"),
-            _ => Self::Other(error::of_commit(refused)),
+            _ => Self::Other(refused.into()),
         }
     }
 }
@@ -549,7 +548,7 @@ impl Jobs {
                 refusal: Refusal::RowChanged,
                 ..
             }) => Ok(()),
-            Err(other) => Err(error::of_commit(other)),
+            Err(other) => Err(other.into()),
         }
     }
 

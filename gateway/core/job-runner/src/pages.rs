@@ -1,7 +1,6 @@
 //! The pages of a job: the data that belongs to its specification, and its report.
 
 use bytes::{Bytes, BytesMut};
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 use cairn_service::Service;
@@ -46,8 +45,7 @@ pub(super) async fn read(
         page: u32::try_from(page).unwrap_or(u32::MAX),
         pages: limits::JOB_PAGES_PER_ANSWER,
     };
-    let answer = service.path.metadata.job(query).await;
-    let answer = answer.map_err(error::of_query)?;
+    let answer = service.path.metadata.job(query).await?;
     if answer.job.is_none() {
         return Err(S3Error::new(Code::InternalError));
     }

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_identity::Origin;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -38,8 +37,7 @@ pub(super) async fn all(service: &Service, free: bool) -> Result<Vec<wire::Job>,
             limit: limits::JOBS_PER_ANSWER,
             free,
         };
-        let page = service.path.metadata.jobs(query).await;
-        let page = page.map_err(error::of_query)?;
+        let page = service.path.metadata.jobs(query).await?;
         jobs.extend(page.jobs);
         if !page.truncated {
             return Ok(jobs);
@@ -53,8 +51,7 @@ pub(super) async fn one(service: &Service, name: &str) -> Result<Option<wire::Jo
         name: name.to_owned(),
         ..wire::GetJob::default()
     };
-    let answer = service.path.metadata.job(query).await;
-    Ok(answer.map_err(error::of_query)?.job)
+    Ok(service.path.metadata.job(query).await?.job)
 }
 
 /// Returns the names of all jobs of a kind that the cluster remembers.

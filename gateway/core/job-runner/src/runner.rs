@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Lease;
 use cairn_objects::{S3Error, Timestamp};
@@ -192,8 +191,7 @@ impl Jobs {
 
     /// Returns whether the cached view shows a restored store that is not released.
     pub(super) async fn is_unreleased(&self) -> Result<bool, S3Error> {
-        let view = self.service.path.views.get().await;
-        Ok(view.map_err(error::of_query)?.is_unreleased)
+        Ok(self.service.path.views.get().await?.is_unreleased)
     }
 
     /// Returns whether the jobs of a kind wait for the release of a restored store.
@@ -257,8 +255,7 @@ impl Jobs {
             if all.iter().any(|job| job.name == kind.name()) {
                 continue;
             }
-            let created = self.create_job(kind.name()).await;
-            created.map_err(error::of_commit)?;
+            self.create_job(kind.name()).await?;
         }
         Ok(())
     }
@@ -269,7 +266,7 @@ impl Jobs {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn require(&self, kind: &str) -> Result<(), S3Error> {
-        self.create_job(kind).await.map_err(error::of_commit)?;
+        self.create_job(kind).await?;
         self.news.notify_one();
         Ok(())
     }
@@ -339,7 +336,7 @@ impl Jobs {
                 refusal: Refusal::RowChanged | Refusal::NoSuchKey,
                 ..
             }) => return Ok(None),
-            Err(refused) => return Err(error::of_commit(refused)),
+            Err(refused) => return Err(refused.into()),
         };
         let lease = Lease::new(session);
         // From now on, only this gateway can change the row.

@@ -8,7 +8,6 @@
 mod text;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::read_body::ReadBody;
 use cairn_data::writer::Source;
 use cairn_model::limits;
@@ -300,8 +299,7 @@ impl Service {
             version: row.version.clone(),
             ..asked
         };
-        let answer = self.path.metadata.annotations(query).await;
-        answer.map_err(error::of_query)
+        Ok(self.path.metadata.annotations(query).await?)
     }
 }
 

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::Metadata;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -136,11 +135,7 @@ impl Backup {
     }
 
     async fn ask(&self) -> Result<wire::BackupPiece, S3Error> {
-        let piece = self
-            .metadata
-            .backup(self.query)
-            .await
-            .map_err(error::of_query)?;
+        let piece = self.metadata.backup(self.query).await?;
         if piece.failure.is_empty() {
             Ok(piece)
         } else {

@@ -3,7 +3,6 @@
 //! Clients see a bucket without versioning that cannot be changed. Policies see the real bucket and the actions for versions.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
 use cairn_wire::metadata as wire;
@@ -69,11 +68,7 @@ impl Service {
             bucket: bucket.to_owned(),
             name: name.to_owned(),
         };
-        self.path
-            .metadata
-            .bucket_snapshots(query)
-            .await
-            .map_err(error::of_query)
+        Ok(self.path.metadata.bucket_snapshots(query).await?)
     }
 
     async fn readable_snapshot(
@@ -145,12 +140,7 @@ impl Service {
         let listing = Listing::of(Listed::Past, &prefix);
         self.record(access, Intent::List(listing)).await?;
         query.bucket = access.bucket().id;
-        let answer = self
-            .path
-            .metadata
-            .bucket_snapshot_diff(query)
-            .await
-            .map_err(error::of_query)?;
+        let answer = self.path.metadata.bucket_snapshot_diff(query).await?;
         if answer.missing {
             Err(gone())
         } else {
@@ -206,12 +196,7 @@ impl Service {
             bare: query.bare,
             which: Some(Which::Snapshot(id)),
         };
-        let mut answer = self
-            .path
-            .metadata
-            .find_version(query)
-            .await
-            .map_err(error::of_query)?;
+        let mut answer = self.path.metadata.find_version(query).await?;
         if answer.bucket.is_none() || answer.earliest_ms != 0 {
             return Err(gone());
         }

@@ -19,7 +19,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::{RowVersion, limits};
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
@@ -182,7 +181,7 @@ impl Service {
     #[boxed]
     pub async fn end_of_changes(&self) -> Result<Bytes, S3Error> {
         let answer = self.path.metadata.changes(wire::GetChanges::default());
-        Ok(answer.await.map_err(error::of_query)?.position)
+        Ok(answer.await?.position)
     }
 
     /// Reads the next changes, at most `limit`. Returns an empty page at the end of the log.
@@ -196,8 +195,7 @@ impl Service {
         limit: u32,
     ) -> Result<ChangePage, S3Error> {
         loop {
-            let answer = reader.next_page(self, limit).await;
-            let answer = answer.map_err(error::of_query)?;
+            let answer = reader.next_page(self, limit).await?;
             let page = ChangePage {
                 changes: answer.changes.into_iter().map(Arc::new).collect(),
                 is_gap: answer.gap,

@@ -147,10 +147,10 @@ impl Service {
             } => Ok(None),
             CommitError::Refused { refusal, detail } => Err(explain(refusal, &detail)),
             CommitError::Full => {
-                let refused = error::of_commit(refused).into();
+                let refused = S3Error::from(refused).into();
                 self.unless_repeated(hashes, refused).await.map(Some)
             }
-            other => Err(error::of_commit(other).into()),
+            other => Err(S3Error::from(other).into()),
         }
     }
 
@@ -186,8 +186,7 @@ impl Service {
     ) -> Result<Option<wire::CommitRecord>, S3Error> {
         let token = hashes.token.clone();
         let query = wire::GetCommit { token };
-        let answer = self.path.metadata.earlier_commit(query).await;
-        Ok(answer.map_err(error::of_query)?.record)
+        Ok(self.path.metadata.earlier_commit(query).await?.record)
     }
 
     async fn read_bucket_again(&self, access: &BucketAccess) -> Result<BucketAccess, S3Error> {

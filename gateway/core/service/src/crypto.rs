@@ -28,7 +28,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::stored_form::StoredForm;
 use cairn_identity::cache::Cache;
 use cairn_keys::{BODY_ID_LEN, BodyCipher, mask_md5, part_digest};
@@ -78,7 +77,7 @@ impl Service {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn allows_customer_keys_over_http(&self) -> Result<bool, S3Error> {
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         Ok(view.customer_keys_over_http)
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use cairn_boxed::boxed;
 use cairn_data::documents::peer_document;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -111,7 +110,7 @@ impl Service {
     /// Refuses a request for a bucket of the other sites while this one lacks a part of it.
     pub(crate) async fn require_joined(&self) -> Result<(), S3Error> {
         let progress = self.path.metadata.site_progress(wire::GetSiteProgress {});
-        if progress.await.map_err(error::of_query)?.is_joining {
+        if progress.await?.is_joining {
             let message =
                 "Use another site: this one is joining, and has only a part of this bucket.";
             return Err(S3Error::because(Code::ServiceUnavailable, message));
@@ -129,7 +128,7 @@ impl Service {
             return Ok(encrypts);
         }
         let progress = self.path.metadata.site_progress(wire::GetSiteProgress {});
-        for peer in progress.await.map_err(error::of_query)?.peers {
+        for peer in progress.await?.peers {
             let contact = self.peer_contact(peer.member).await?;
             let mut different = contact.different_options.iter();
             if contact.contact_ms == 0 || different.any(|one| one.starts_with(ENCRYPT_OPTION)) {
@@ -213,11 +212,7 @@ impl Service {
             after: None,
             limit: limits::LIST_KEYS_MAX,
         };
-        self.path
-            .metadata
-            .queues(query)
-            .await
-            .map_err(error::of_query)
+        Ok(self.path.metadata.queues(query).await?)
     }
 }
 

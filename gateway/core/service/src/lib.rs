@@ -87,13 +87,13 @@ pub mod version_scan;
 use std::sync::{Arc, OnceLock};
 
 use cairn_cluster::ClusterControl;
+use cairn_data::DataPath;
 use cairn_data::documents::DocumentStore;
 use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
 use cairn_data::memory::RequestMemory;
 use cairn_data::metadata::Metadata;
 use cairn_data::session::{Entered, Sessions};
-use cairn_data::{DataPath, error};
 use cairn_identity::Identities;
 use cairn_identity::cache::Cache;
 use cairn_objects::S3Error;
@@ -271,6 +271,6 @@ impl Service {
     /// # Errors
     /// `ServiceUnavailable`.
     pub async fn enter(&self) -> Result<Entered, S3Error> {
-        self.sessions.enter().await.map_err(error::of_commit)
+        Ok(self.sessions.enter().await?)
     }
 }

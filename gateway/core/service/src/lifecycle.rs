@@ -1,6 +1,5 @@
 //! The lifecycle rules of buckets, as requests see them. `cairn_jobs` carries them out.
 
-use cairn_data::error;
 use cairn_objects::lifecycle::{Expiry, State, Version};
 use cairn_objects::settings::Lifecycle;
 use cairn_objects::{S3Error, Timestamp};
@@ -14,7 +13,7 @@ impl Service {
     /// # Errors
     /// `MalformedXML` and `InvalidArgument` for transitions that are not possible; `ServiceUnavailable`.
     pub(crate) async fn check_lifecycle(&self, lifecycle: &Lifecycle) -> Result<(), S3Error> {
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         lifecycle.check_classes(&view.own_classes)
     }
 }

@@ -5,7 +5,6 @@ mod versions;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::digest::{Algorithm, ChecksumType};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
@@ -168,8 +167,7 @@ impl Service {
         };
         let is_present = list.as_of.is_none() && query.snapshot.is_none();
         let mut answer = if is_present {
-            let answer = self.path.metadata.objects(query).await;
-            answer.map_err(error::of_query)?
+            self.path.metadata.objects(query).await?
         } else {
             // Boxed, because requests rarely take this path and would all reserve the memory for it.
             Box::pin(self.past_objects(access.bucket(), query, list.as_of)).await?

@@ -14,7 +14,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::QueryError;
 use cairn_data::readability::{Readability, ReadabilityCheck};
 use cairn_data::session::Entered;
@@ -144,7 +143,7 @@ impl Service {
     pub async fn lost_objects(&self, after: Option<&str>) -> Result<LostPage, S3Error> {
         let session = self.enter().await?;
         let search = Search::begin(self, &session, after).await?;
-        search.run().await.map_err(error::of_query)
+        Ok(search.run().await?)
     }
 
     /// As [`Service::lost_objects`], for the versions of one bucket and their annotations.
@@ -163,7 +162,7 @@ impl Service {
         if doubtful == DoubtfulChunks::Collect {
             search.check = search.check.collecting();
         }
-        search.run_in(bucket).await.map_err(error::of_query)
+        Ok(search.run_in(bucket).await?)
     }
 
     /// Finds out which parts of a version are known to be unreadable. A comparison must treat them as absent.
@@ -177,8 +176,7 @@ impl Service {
         key: &ObjectKey,
         id: VersionId,
     ) -> Result<UnreadableParts, S3Error> {
-        let is_possible = self.path.may_have_unreadable_data().await;
-        if !is_possible.map_err(error::of_query)? {
+        if !self.path.may_have_unreadable_data().await? {
             return Ok(UnreadableParts::default());
         }
         let session = self.enter().await?;
@@ -188,10 +186,8 @@ impl Service {
         else {
             return Ok(UnreadableParts::default());
         };
-        let check = ReadabilityCheck::begin(&self.path, &session).await;
-        let mut check = check.map_err(error::of_query)?;
-        let annotations = of_annotations(self, &mut check, access.bucket(), &object).await;
-        let annotations = annotations.map_err(error::of_query)?;
+        let mut check = ReadabilityCheck::begin(&self.path, &session).await?;
+        let annotations = of_annotations(self, &mut check, access.bucket(), &object).await?;
         Ok(UnreadableParts {
             content: self.readability(access, &object).await? != Readability::Readable,
             annotations: annotations.into_iter().map(|(name, _)| name).collect(),
@@ -211,13 +207,12 @@ impl<'a> Search<'a> {
         };
         let position = after.map(parse).transpose()?.unwrap_or_default();
         // The operator may have declared a disk lost just now.
-        let cached = service.path.views.get().await.map_err(error::of_query)?;
-        let refreshed = service.path.views.newer_than(Some(&cached)).await;
-        refreshed.map_err(error::of_query)?;
+        let cached = service.path.views.get().await?;
+        service.path.views.newer_than(Some(&cached)).await?;
         let check = ReadabilityCheck::begin(&service.path, session).await;
         Ok(Self {
             service,
-            check: check.map_err(error::of_query)?,
+            check: check?,
             position,
             page: LostPage::default(),
             deadline: service.clock.monotonic() + tuning::LOST_PAGE_TIME,

@@ -13,7 +13,6 @@ pub mod route;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_digest::Sha256;
 use cairn_model::limits::SHARED_RULES_LEN_MAX;
@@ -174,7 +173,7 @@ fn status(
 /// Returns the error for rules that cannot be stored.
 fn refusal(refused: CommitError) -> S3Error {
     let CommitError::Refused { refusal, detail } = &refused else {
-        return error::of_commit(refused);
+        return refused.into();
     };
     match refusal {
         Refusal::BucketState => needs_versioning(),
@@ -198,7 +197,7 @@ fn refusal(refused: CommitError) -> S3Error {
             let message = "The rows of earlier destinations are still being deleted. Please try again in a moment.";
             S3Error::because(Code::ServiceUnavailable, message)
         }
-        _ => error::of_commit(refused),
+        _ => refused.into(),
     }
 }
 
@@ -295,7 +294,7 @@ impl Service {
             which: Some(Which::Version(version.clone())),
             ..Default::default()
         });
-        Ok(found.await.map_err(error::of_query)?.object)
+        Ok(found.await?.object)
     }
 
     /// Returns what each destination has of a version.
@@ -310,8 +309,7 @@ impl Service {
             key: version.key.clone(),
             version: version.version.clone(),
         };
-        let found = self.path.metadata.find_replicas(query).await;
-        Ok(found.map_err(error::of_query)?.destinations)
+        Ok(self.path.metadata.find_replicas(query).await?.destinations)
     }
 
     /// Returns the replication status of a version, if it has one. Only a bucket with rules needs a query for this.

@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_identity::tuning::CACHED_ROWS;
 use cairn_objects::lifecycle::Rules;
 use cairn_objects::settings::{
@@ -190,8 +189,7 @@ impl Service {
             name: name.to_owned(),
             known_settings: Some(revision.unwrap_or_default()),
         };
-        let answer = self.path.metadata.bucket(query).await;
-        let mut answer = answer.map_err(error::of_query)?;
+        let mut answer = self.path.metadata.bucket(query).await?;
         let Some(bucket) = answer.buckets.pop() else {
             self.settings.remove(name);
             return Ok(None);
@@ -332,7 +330,7 @@ impl Service {
         self.buckets.remove(name);
         match outcome {
             Ok(_) => Ok(()),
-            Err(refused) => Err(error::of_commit(refused).with("BucketName", name)),
+            Err(refused) => Err(S3Error::from(refused).with("BucketName", name)),
         }
     }
 }

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Entered;
 use cairn_model::limits;
@@ -65,7 +64,7 @@ impl Service {
             self.clock.sleep(PAUSE + more).await;
         }
         if buggify("upload-sent-back") {
-            return Err(error::of_commit(CommitError::RetryUpload));
+            return Err(S3Error::from(CommitError::RetryUpload));
         }
         Ok(conditions)
     }

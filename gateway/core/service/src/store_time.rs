@@ -5,7 +5,6 @@
 //! should cause that, so background work asks before it writes objects.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits::CLOCK_JUMP_MAX_MS;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -23,8 +22,7 @@ impl Service {
             kind: 0,
             after: u64::MAX,
         };
-        let answer = self.path.metadata.configured(query).await;
-        Ok(answer.map_err(error::of_query)?.time_ms)
+        Ok(self.path.metadata.configured(query).await?.time_ms)
     }
 
     async fn is_store_behind(&self) -> Result<bool, S3Error> {

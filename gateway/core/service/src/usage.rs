@@ -172,8 +172,7 @@ impl Service {
     }
 
     async fn usage_of(&self, bucket: &wire::Bucket) -> Result<Usage, S3Error> {
-        let answer = self.path.metadata.usage(of_bucket(bucket)).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.path.metadata.usage(of_bucket(bucket)).await?;
         Ok(Usage::new(&bucket.name, &bucket.owner, answer))
     }
 
@@ -184,7 +183,7 @@ impl Service {
     #[boxed]
     pub async fn account_usage(&self, account: &str) -> Result<Usage, UsageError> {
         let answer = self.path.metadata.usage(of_account(account)).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = answer.map_err(S3Error::from)?;
         match answer.usage {
             Some(_) => Ok(Usage::new(account, account, answer)),
             None => Err(UsageError::NoSuchAccount),
@@ -202,8 +201,7 @@ impl Service {
             after: after.to_owned(),
             limit: u32::MAX,
         };
-        let answer = self.path.metadata.usages(query).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.path.metadata.usages(query).await?;
         let last = answer.usages.last().filter(|_| answer.truncated);
         let next = last.map(|last| last.name.clone());
         let usage = |row: wire::NamedUsage| {
@@ -319,7 +317,7 @@ impl Service {
             return Ok(0);
         }
         let answer = self.path.metadata.usage(of_account(account)).await;
-        let usage = Usage::new(account, account, answer.map_err(error::of_query)?);
+        let usage = Usage::new(account, account, answer?);
         let Some(quota) = usage.quota.bytes else {
             self.unlimited.put(&name, begun, Some(&()));
             return Ok(0);
@@ -380,11 +378,10 @@ impl Service {
             return Ok(None);
         }
         let metadata = &self.path.metadata;
-        let usages = tokio::try_join!(
+        let (in_bucket, in_account) = tokio::try_join!(
             metadata.usage(of_bucket(bucket)),
             metadata.usage(of_account(&bucket.owner)),
-        );
-        let (in_bucket, in_account) = usages.map_err(error::of_query)?;
+        )?;
         if in_bucket.quota.is_none() && in_account.quota.is_none() {
             self.unlimited.put(&bucket.name, begun, Some(&()));
             return Ok(None);
@@ -437,8 +434,7 @@ impl Service {
             bare: true,
             which: Some(Which::Version(Bytes::new())),
         };
-        let found = self.path.metadata.find_version(null_version).await;
-        let found = found.map_err(error::of_query)?.object;
+        let found = self.path.metadata.find_version(null_version).await?.object;
         Ok(found
             .filter(|object| !object.delete_marker)
             .map(|object| object.length))
@@ -482,7 +478,7 @@ fn refused(refused: CommitError) -> UsageError {
     match refusal {
         Refusal::NoSuchUser => UsageError::NoSuchAccount,
         Refusal::TooSoon => error::still_counting().into(),
-        _ => error::of_commit(refused).into(),
+        _ => S3Error::from(refused).into(),
     }
 }
 

@@ -5,7 +5,6 @@
 
 use cairn_api::backups::UncopiedKey;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_objects::S3Error;
 use cairn_wire::metadata::answer::Answer;
@@ -108,7 +107,7 @@ impl Backups {
 
     async fn locate_key(&self) -> Result<MasterKeyAnswer, S3Error> {
         let answer = self.service.path.metadata.master_key(GetMasterKey {});
-        answer.await.map_err(error::of_query)
+        Ok(answer.await?)
     }
 
     /// Refuses the first use of a target while the master key has no known copy.

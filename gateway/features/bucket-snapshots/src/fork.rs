@@ -1,7 +1,6 @@
 //! Creates the bucket of a fork. A job copies the objects into it.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::Resource;
 use cairn_service::buckets::SourceBucket;
@@ -71,7 +70,7 @@ impl BucketSnapshots<'_> {
             .await?
             .propose(command)
             .await
-            .map_err(error::of_commit)
+            .map_err(S3Error::from)
         {
             Ok(reply) => Ok(reply.number),
             Err(refused) if refused.code() == Code::BucketAlreadyExists => {

@@ -2,7 +2,6 @@
 
 use cairn_api::bucket_snapshots as api;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_identity::Origin;
 use cairn_model::bucket_snapshot::{BucketSnapshotAlias, SEPARATOR};
@@ -171,7 +170,7 @@ impl<'a> BucketSnapshots<'a> {
                 refusal: Refusal::InUse,
                 ..
             }) => Ok(Deletion::JobHasStarted),
-            Err(refused) => Err(error::of_commit(refused)),
+            Err(refused) => Err(refused.into()),
         }
     }
 
@@ -205,7 +204,7 @@ impl<'a> BucketSnapshots<'a> {
 
 fn explain(refused: CommitError) -> S3Error {
     let CommitError::Refused { refusal, detail } = &refused else {
-        return error::of_commit(refused);
+        return refused.into();
     };
     let message = match refusal {
         Refusal::BucketExists => {
@@ -221,7 +220,7 @@ fn explain(refused: CommitError) -> S3Error {
         Refusal::TooSoon => {
             format!("The site {detail} runs a release without snapshots. Upgrade it first.")
         }
-        _ => return error::of_commit(refused),
+        _ => return refused.into(),
     };
     S3Error::because(Code::InvalidBucketState, message)
 }

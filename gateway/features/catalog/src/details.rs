@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits::CATALOG_DESCRIBED_MAX;
 use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
@@ -63,11 +62,7 @@ impl Catalog {
                 names: names.iter().map(described_name).collect(),
                 as_of_ms: as_of.map(Timestamp::millis),
             };
-            let answer = path
-                .metadata
-                .describe(query)
-                .await
-                .map_err(error::of_query)?;
+            let answer = path.metadata.describe(query).await?;
             for (name, described) in names.iter().zip(answer.objects) {
                 let mut details = ObjectDetails::default();
                 if let Some(object) = &described.object

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use cairn_api::catalog::CatalogPage;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_identity::Origin;
 use cairn_model::limits::{CATALOG_RESTARTS_MAX, LIST_BUCKETS_MAX};
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
@@ -185,12 +184,7 @@ impl SearchCall<'_> {
                 readable_owner: readable_owner.clone(),
                 ..scan.next_query()
             };
-            let mut answer = service
-                .path
-                .metadata
-                .find_objects(query)
-                .await
-                .map_err(error::of_query)?;
+            let mut answer = service.path.metadata.find_objects(query).await?;
             check_time(access.bucket(), answer.earliest_ms)?;
             for undecided in std::mem::take(&mut answer.undecided) {
                 let entry = undecided.entry.unwrap_or_default();

@@ -3,7 +3,6 @@
 //! Only the current version can be written again, because no version can be put below newer ones. Older versions with
 //! the same chunks are healed with it, and the others are listed as failures.
 
-use cairn_data::error;
 use cairn_s3::client::StoredVersion;
 use cairn_s3::{Code, S3Error, VersionId};
 
@@ -27,8 +26,7 @@ impl Transfer<'_> {
         if missing.common.is_empty() {
             return Ok(());
         }
-        let is_possible = self.service.path.may_have_unreadable_data().await;
-        if !is_possible.map_err(error::of_query)? {
+        if !self.service.path.may_have_unreadable_data().await? {
             return Ok(());
         }
         for (version, held) in missing.common.iter().rev() {

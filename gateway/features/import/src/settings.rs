@@ -4,7 +4,6 @@ mod rules;
 
 use bytes::Bytes;
 use cairn_api::imports::{OmissionKind, OmissionState};
-use cairn_data::error;
 use cairn_jobs::Notifications;
 use cairn_objects::lock::DefaultRetention;
 use cairn_remote::s3::{Ask, Listing, Store};
@@ -338,7 +337,7 @@ impl SourceBucket<'_> {
                         &renamed(&document, self.name, to.as_str()),
                     )?),
                     _ => {
-                        let view = service.path.views.get().await.map_err(error::of_query)?;
+                        let view = service.path.views.get().await?;
                         return rules::translate(
                             kind,
                             &String::from_utf8_lossy(&document),

@@ -15,7 +15,6 @@ mod search;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
-use cairn_data::error;
 use cairn_data::view::View;
 use cairn_model::incarnation::pool_of;
 use cairn_model::{Incarnation, limits};
@@ -89,12 +88,9 @@ impl Kind for CodingChange {
 
     async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
         let cursor = Cursor::deserialize(cursor).unwrap_or_default();
-        let view = service.path.views.get().await.map_err(error::of_query)?;
+        let view = service.path.views.get().await?;
         let repair = service.path.metadata.repair(wire::GetRepair {}).await;
-        let state = repair
-            .map_err(error::of_query)?
-            .recoding
-            .unwrap_or_default();
+        let state = repair?.recoding.unwrap_or_default();
         let has_work = !cursor.is_complete
             || cursor.changes != view.coding_changes
             || state.is_searching
@@ -110,18 +106,14 @@ impl Kind for CodingChange {
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         let service = work.service;
         let views = &service.path.views;
-        let view = views.get().await.map_err(error::of_query)?;
-        let view = views
-            .newer_than(Some(&view))
-            .await
-            .map_err(error::of_query)?;
+        let view = views.get().await?;
+        let view = views.newer_than(Some(&view)).await?;
         let known: Option<Cursor> = work.cursor().ok().flatten();
         let mut cursor = known
             .filter(|known| known.changes == view.coding_changes)
             .unwrap_or_default();
         cursor.changes = view.coding_changes;
-        let repair = service.path.metadata.repair(wire::GetRepair {}).await;
-        let repair = repair.map_err(error::of_query)?;
+        let repair = service.path.metadata.repair(wire::GetRepair {}).await?;
         let state = repair.recoding.clone().unwrap_or_default();
         if state.is_searching {
             return search(work, &view, cursor).await;
@@ -193,8 +185,7 @@ impl Pass<'_> {
         budget: u64,
     ) -> Result<Option<[u8; Incarnation::LEN]>, S3Error> {
         let session = self.service.enter().await?;
-        let page = self.service.path.metadata.chunk_rows(self.query()).await;
-        let page = page.map_err(error::of_query)?;
+        let page = self.service.path.metadata.chunk_rows(self.query()).await?;
         let view = self.view;
         let mut next = page.reached.clone();
         let mut rows = Vec::new();

@@ -15,7 +15,6 @@ mod versions;
 use std::collections::BTreeMap;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
@@ -75,8 +74,7 @@ impl Cursor {
         if self.since.is_empty() || stored.iter().any(|row| needs_pass(&row.document)) {
             return Ok(true);
         }
-        let page = self.reader().next_page(service, 1).await;
-        let page = page.map_err(error::of_query)?;
+        let page = self.reader().next_page(service, 1).await?;
         let latest = service.clock.wall().saturating_sub(delay_ms);
         Ok(page.gap || page.changes.iter().any(|change| change.time_ms <= latest))
     }
@@ -106,7 +104,7 @@ impl Kind for Compression {
 
     async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
         let cursor = Cursor::deserialize(cursor).unwrap_or_default();
-        let view = service.path.views.get().await.map_err(error::of_query)?;
+        let view = service.path.views.get().await?;
         let delay_ms = view.day.millis() / 24;
         let has_work = cursor.has_work(service, delay_ms).await?;
         Ok(AfterRest::work_or_wait(has_work, REST_MS.min(delay_ms)))
@@ -114,7 +112,7 @@ impl Kind for Compression {
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         let service = work.service;
-        let view = service.path.views.get().await.map_err(error::of_query)?;
+        let view = service.path.views.get().await?;
         let stored = buckets::list(service).await?;
         let states = stored
             .iter()
@@ -185,8 +183,9 @@ impl Run<'_> {
         let latest = service.clock.wall().saturating_sub(self.delay_ms);
         loop {
             let mut reader = self.cursor.reader();
-            let page = reader.next_page(service, limits::CHANGES_PER_ANSWER).await;
-            let page = page.map_err(error::of_query)?;
+            let page = reader
+                .next_page(service, limits::CHANGES_PER_ANSWER)
+                .await?;
             if page.gap {
                 self.cursor = Cursor::at(&page.position);
                 return Ok(false);
@@ -248,8 +247,7 @@ impl Run<'_> {
         let mut scan = VersionScan::new(bucket.id, ScanStart::stored(key.into(), &pass.version));
         let page = scan
             .next_page(self.work.service, limits::LIST_KEYS_MAX)
-            .await;
-        let page = page.map_err(error::of_query)?;
+            .await?;
         let due = page
             .versions
             .iter()

@@ -14,7 +14,6 @@ mod report;
 mod thrift;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::lifecycle::Day;
 use cairn_objects::settings::{Inventory, Kind as SettingKind, Schedule};
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -90,7 +89,7 @@ impl Kind for Inventories {
 
     async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
         let mut cursor = Cursor::deserialize(cursor).unwrap_or_default();
-        let day = service.path.views.get().await.map_err(error::of_query)?.day;
+        let day = service.path.views.get().await?.day;
         let mut page = configured(service, 0).await?;
         // The time of an idle store lags. The pass brings it up to date, and decides by it alone.
         cursor.began_ms = page.time_ms.max(service.clock.wall());
@@ -119,8 +118,7 @@ impl Kind for Inventories {
             cursor.report = report.advance(work, &mut tally).await?;
             return Step::onward(&cursor, tally);
         }
-        let view = work.service.path.views.get().await;
-        let day = view.map_err(error::of_query)?.day;
+        let day = work.service.path.views.get().await?.day;
         loop {
             let page = configured(work.service, cursor.after).await?;
             if cursor.began_ms == 0 {
@@ -185,8 +183,7 @@ async fn configured(service: &Service, after: u64) -> Result<wire::ConfiguredAns
         kind: SettingKind::Inventories.number(),
         after,
     };
-    let answer = service.path.metadata.configured(query).await;
-    answer.map_err(error::of_query)
+    Ok(service.path.metadata.configured(query).await?)
 }
 
 #[cfg(test)]

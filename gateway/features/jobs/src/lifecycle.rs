@@ -20,7 +20,6 @@ mod pass;
 use std::time::Duration;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::lifecycle::Day;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_service::Service;
@@ -62,7 +61,7 @@ impl Kind for Lifecycle {
 
     async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
         let cursor = Cursor::deserialize(cursor).unwrap_or_default();
-        let day = service.path.views.get().await.map_err(error::of_query)?.day;
+        let day = service.path.views.get().await?.day;
         // The time of an idle store lags. The pass brings it up to date, and decides by it alone.
         let mut page = configured(service, 0).await?;
         let now = Timestamp::from_millis(page.time_ms.max(service.clock.wall()));

@@ -6,10 +6,10 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_data::ReadError;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::recoding::Chunks;
 use cairn_data::view::View;
-use cairn_data::{ReadError, error};
 use cairn_model::{DomainId, limits};
 use cairn_objects::{S3Error, Timestamp, VersionId};
 use cairn_service::Service;
@@ -71,8 +71,8 @@ impl Kind for Recoding {
             .path
             .metadata
             .recodings(wire::ListRecodings { limit: 1 })
-            .await;
-        let waiting = waiting.map_err(error::of_query)?.recodings;
+            .await?
+            .recodings;
         Ok(AfterRest::work_or_wait(!waiting.is_empty(), REST_MS))
     }
 
@@ -85,13 +85,11 @@ impl Kind for Recoding {
             let query = wire::ListRecodings {
                 limit: limits::RECODINGS_PER_ANSWER,
             };
-            let waiting = service.path.metadata.recodings(query).await;
-            let waiting = waiting.map_err(error::of_query)?.recodings;
+            let waiting = service.path.metadata.recodings(query).await?.recodings;
             // An older view could lack the coding for which a version waits.
             let views = &service.path.views;
-            let view = views.get().await.map_err(error::of_query)?;
-            let view = views.newer_than(Some(&view)).await;
-            let view = view.map_err(error::of_query)?;
+            let view = views.get().await?;
+            let view = views.newer_than(Some(&view)).await?;
             if waiting.is_empty() {
                 let rest = if view.has_codings() {
                     REST_MS
@@ -135,8 +133,7 @@ async fn recode(
         let wanted = view.placement(class);
         let session = service.enter().await?;
         let domain = DomainId(version.domain);
-        let page = Chunks::after(&service.path, domain, object, offset, wanted).await;
-        let page = page.map_err(error::of_query)?;
+        let page = Chunks::after(&service.path, domain, object, offset, wanted).await?;
         next = page.next;
         keep_coding(service, view, version, class, &page.rows).await?;
         let mut rest = page.others.as_slice();
@@ -189,8 +186,7 @@ async fn finish(
         chunk: None,
         from: Bytes::new(),
     });
-    let done = work.service.enter().await?.propose(done).await;
-    done.map_err(error::of_commit)?;
+    work.service.enter().await?.propose(done).await?;
     let length = version.object.as_ref().map_or(0, |object| object.length);
     tally.objects += 1;
     tally.bytes += length;
@@ -250,6 +246,6 @@ fn lost(version: &wire::Recoding) -> Failure {
         bucket: version.bucket_name.clone(),
         key: String::from_utf8_lossy(&version.key).into_owned(),
         version_id: Some(VersionId::of_row(true, &version.version).to_string()),
-        error: error::of_read(ReadError::Unavailable),
+        error: S3Error::from(ReadError::Unavailable),
     }
 }

@@ -65,6 +65,6 @@ impl From<Invalid> for ReceiptError {
 
 impl From<QueryError> for ReceiptError {
     fn from(error: QueryError) -> Self {
-        Self::Other(cairn_data::error::of_query(error))
+        Self::Other(error.into())
     }
 }

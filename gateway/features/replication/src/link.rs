@@ -4,7 +4,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_identity::{Origin, User};
 use cairn_model::{RowVersion, limits};
 use cairn_objects::settings::{DestinationBucket, Replication, ReplicationRule};
@@ -165,8 +164,7 @@ impl DestinationLink {
             failed: true,
             limit: limits::LIST_KEYS_MAX,
         };
-        let page = self.service.path.metadata.replicas(query).await;
-        page.map_err(error::of_query)
+        Ok(self.service.path.metadata.replicas(query).await?)
     }
 
     /// Checks that the destination keeps versions. What was learnt before `since` does not count.

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_api::replication::{FailedVersion, FailurePage, PassPurpose, PassReport, RuleReport};
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::settings::{Replication, ReplicationRule};
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -298,8 +297,7 @@ impl Replicator {
                 failed: true,
                 limit: limits::LIST_KEYS_MAX,
             };
-            let answer = self.service.path.metadata.replicas(query).await;
-            let answer = answer.map_err(error::of_query)?;
+            let answer = self.service.path.metadata.replicas(query).await?;
             page.failures.extend(
                 answer
                     .replicas
@@ -334,7 +332,8 @@ impl Replicator {
         });
         let asked = self.service.enter().await?.propose(command).await;
         self.news.send_replace(());
-        asked.map(drop).map_err(error::of_commit)
+        asked?;
+        Ok(())
     }
 }
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_model::RowVersion;
 use cairn_objects::settings::Replication;
 use cairn_objects::{BucketName, S3Error};
@@ -62,8 +61,7 @@ pub(crate) async fn of_bucket(
     bucket: u64,
 ) -> Result<Vec<DestinationSnapshot>, S3Error> {
     let query = wire::ListDestinations { bucket, after: 0 };
-    let answer = service.path.metadata.destinations(query).await;
-    let answer = answer.map_err(error::of_query)?;
+    let answer = service.path.metadata.destinations(query).await?;
     let snapshot = |mut row: wire::Destination| DestinationSnapshot {
         reading: row.reading.take().unwrap_or_default(),
         row,
@@ -92,8 +90,7 @@ pub(crate) async fn all(service: &Service) -> Result<Vec<wire::Destination>, S3E
             bucket: 0,
             after: all.last().map_or(0, |last| last.bucket),
         };
-        let page = service.path.metadata.destinations(query).await;
-        let page = page.map_err(error::of_query)?;
+        let page = service.path.metadata.destinations(query).await?;
         all.extend(page.destinations.into_iter().map(|row| wire::Destination {
             reading: None,
             rules: Vec::new(),
@@ -128,7 +125,7 @@ pub(crate) async fn forget(service: &Service, row: &wire::Destination) -> Result
     });
     loop {
         let reply = service.enter().await?.propose(command.clone()).await;
-        if reply.map_err(error::of_commit)?.number == 0 {
+        if reply?.number == 0 {
             return Ok(());
         }
         service.clock.sleep(crate::tuning::TICK).await;

@@ -84,7 +84,7 @@ impl Replicator {
         let is_starting =
             self.service.clock.wall().abs_diff(self.started_ms) < tuning::FIRST_CONTACT_MS;
         let mut reason = None;
-        let progress = progress.map_err(cairn_data::error::of_query)?;
+        let progress = progress?;
         if progress.returning.is_some() {
             reason = Some("This site is returning, and has not caught up with the others.");
         }
@@ -118,10 +118,7 @@ impl Replicator {
             return Ok(None);
         };
         let sites = self.service.path.metadata.sites(wire::GetSites {}).await;
-        let mut members = sites
-            .map_err(cairn_data::error::of_query)?
-            .members
-            .into_iter();
+        let mut members = sites?.members.into_iter();
         let site = members.find(|site| site.member == member);
         Ok(site.map(|site| {
             format!(

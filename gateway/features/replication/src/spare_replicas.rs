@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::lost_chunks::LostChunk;
 use cairn_objects::S3Error;
 use cairn_objects::settings::DestinationBucket;
@@ -46,7 +45,7 @@ impl CopyKeeper for Replicator {
         };
         let found = self.service.path.metadata.find_replicas(query).await;
         let mut copies: Vec<Box<dyn SpareCopy + 'k>> = Vec::new();
-        for destination in found.map_err(error::of_query)?.destinations {
+        for destination in found?.destinations {
             copies.push(Box::new(SpareReplica {
                 replicator: self,
                 source: bucket.clone(),

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use cairn_api::imports::usual_region;
 use cairn_api::replication::{MarkedKey, NewReplicationTarget, ReplicationTarget};
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, SecretKey};
@@ -173,12 +172,12 @@ fn info(row: &wire::Target) -> Result<TargetInfo, S3Error> {
 
 impl Replicator {
     async fn target_rows(&self, keys: bool) -> Result<wire::TargetsAnswer, S3Error> {
-        let answer = self
+        Ok(self
             .service
             .path
             .metadata
-            .targets(wire::ListTargets { keys });
-        answer.await.map_err(error::of_query)
+            .targets(wire::ListTargets { keys })
+            .await?)
     }
 
     /// Refuses a request that needs a target, if this store may be a rehearsal of a restore.
@@ -335,7 +334,7 @@ impl Replicator {
             return Ok(());
         };
         let CommitError::Refused { refusal, .. } = &refused else {
-            return Err(error::of_commit(refused).into());
+            return Err(S3Error::from(refused).into());
         };
         Err(match refusal {
             Refusal::NoSuchKey => TargetError::NoSuchTarget,
@@ -354,7 +353,7 @@ impl Replicator {
                 buckets.dedup();
                 TargetError::InUse(buckets)
             }
-            _ => error::of_commit(refused).into(),
+            _ => S3Error::from(refused).into(),
         })
     }
 
@@ -406,7 +405,7 @@ impl Replicator {
                 refusal: Refusal::NoSuchUser,
                 ..
             }) => Err(TargetError::NoSuchKey),
-            Err(refused) => Err(error::of_commit(refused).into()),
+            Err(refused) => Err(S3Error::from(refused).into()),
         }
     }
 }

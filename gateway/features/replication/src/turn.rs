@@ -17,7 +17,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Entered;
 use cairn_model::limits;
@@ -463,7 +462,7 @@ impl<'a> DestinationTurn<'a> {
                 refusal: Refusal::RowChanged | Refusal::NoSuchKey,
                 ..
             }) => return Ok(false),
-            Err(refused) => return Err(error::of_commit(refused)),
+            Err(refused) => return Err(refused.into()),
         };
         self.stored = reading;
         self.stored_at = begun;

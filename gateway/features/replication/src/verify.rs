@@ -13,7 +13,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_api::replication::VerifiedPage;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::RowVersion;
 use cairn_model::limits::KEY_LEN_MAX;
@@ -152,7 +151,7 @@ impl Replicator {
         let comparison = PageComparison {
             service: &self.service,
             source: &source,
-            is_source_damaged: is_damaged.map_err(error::of_query)?,
+            is_source_damaged: is_damaged?,
             destination: &destination,
             rules: &rules,
             remote: RemoteBucket {
@@ -167,8 +166,7 @@ impl Replicator {
         let after_key = scan.after_key();
         let listed = scan
             .next_page(&self.service, tuning::VERIFIED_PER_PAGE)
-            .await;
-        let listed = listed.map_err(error::of_query)?;
+            .await?;
         compare_page(comparison, &after_key, &listed).await
     }
 
@@ -205,7 +203,7 @@ impl Replicator {
                     refusal: Refusal::RowChanged | Refusal::NoSuchKey,
                     ..
                 }) => {}
-                Err(refused) => return Err(error::of_commit(refused)),
+                Err(refused) => return Err(refused.into()),
             }
         }
         let message = "Replication is too busy to begin a repair. Please try again.";

@@ -10,7 +10,7 @@ use cairn_api::sites::{
     BucketOptions, ConflictPage, ListedConflict, OptionsChange, Policy, SiteVersion,
 };
 use cairn_boxed::boxed;
-use cairn_data::error;
+use cairn_objects::S3Error;
 use cairn_objects::{Timestamp, VersionId};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
@@ -100,7 +100,7 @@ impl Exchange {
             origin: None,
         });
         let session = self.service.enter().await?;
-        session.propose(command).await.map_err(error::of_commit)?;
+        session.propose(command).await.map_err(S3Error::from)?;
         Ok(shown(&members, &options))
     }
 

@@ -1,6 +1,5 @@
 //! Why the exchange, or a request about sites, fails.
 
-use cairn_data::error;
 use cairn_data::metadata::{CommitError, QueryError};
 use cairn_model::format_version::{FLOOR_RELEASE, LEVEL_FLOOR};
 use cairn_objects::S3Error;
@@ -96,7 +95,7 @@ impl From<S3Error> for SiteError {
 
 impl From<QueryError> for SiteError {
     fn from(error: QueryError) -> Self {
-        Self::Other(error::of_query(error))
+        Self::Other(error.into())
     }
 }
 

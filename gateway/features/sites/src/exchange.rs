@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_objects::{Code, S3Error};
 use cairn_rpc::quic::{self, NodeKey, PublicKey};
@@ -182,14 +181,14 @@ impl Exchange {
             .metadata
             .cluster(wire::GetCluster {})
             .await;
-        Ok(*master.of_site(&cluster.map_err(error::of_query)?.cluster))
+        Ok(*master.of_site(&cluster?.cluster))
     }
 
     /// Reads the members. Returns `None` if the cluster is no site.
     pub(crate) async fn read_members(&self) -> Result<Option<Arc<SiteMembers>>, S3Error> {
         let begun = self.service.clock.monotonic();
         let answer = self.service.path.metadata.sites(wire::GetSites {}).await;
-        let members = SiteMembers::of(answer.map_err(error::of_query)?).map(Arc::new);
+        let members = SiteMembers::of(answer?).map(Arc::new);
         *lock(&self.members) = Some(CachedMembers {
             read_at: begun,
             members: members.clone(),

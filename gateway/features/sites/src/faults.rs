@@ -3,7 +3,6 @@
 //! A site knows only the damage that a read, a scrub or a repair has found.
 
 use cairn_api::sites::{Comparison, DataFault, Difference};
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{S3Error, VersionId};
 use cairn_service::Service;
@@ -45,8 +44,7 @@ pub(crate) async fn unreadable_chunks(service: &Service) -> Option<u64> {
 
 /// Returns whether data cannot be read that may come back. The chunks on offline disks are not marked, so no search finds them.
 async fn has_unavailable_data(service: &Service) -> Result<bool, S3Error> {
-    let state = service.path.metadata.repair(GetRepair {}).await;
-    let protection = state.map_err(error::of_query)?.protection;
+    let protection = service.path.metadata.repair(GetRepair {}).await?.protection;
     let mut all = protection.iter();
     Ok(all.any(|data| data.spare < 0 && !data.is_lost && data.chunks > 0))
 }
@@ -62,8 +60,7 @@ async fn first_owed(
         ..ListOwed::default()
     };
     loop {
-        let page = service.path.metadata.owed(query.clone()).await;
-        let page = page.map_err(error::of_query)?;
+        let page = service.path.metadata.owed(query.clone()).await?;
         let mut versions = page.versions.iter().filter_map(|one| one.version.as_ref());
         let first =
             versions.find(|one| one.bucket == request.bucket && one.bucket_owner == request.owner);
@@ -102,8 +99,7 @@ pub(crate) async fn list(service: &Service, request: ListFaults) -> Result<Fault
         name: request.bucket,
         known_settings: None,
     };
-    let named = service.path.metadata.bucket(query).await;
-    let bucket = named.map_err(error::of_query)?.buckets.pop();
+    let bucket = service.path.metadata.bucket(query).await?.buckets.pop();
     let Some(bucket) = bucket.filter(|one| !one.is_local && one.owner == request.owner) else {
         // Another bucket has the name, and the shared one cannot be searched.
         page.has_unnamed |= unreadable_chunks(service).await.is_some_and(|all| all > 0);

@@ -6,6 +6,7 @@ use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::{limits, typed};
+use cairn_objects::S3Error;
 use cairn_rpc::quic::PublicKey;
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::entry::Command;
@@ -53,7 +54,7 @@ pub(crate) fn member(
 
 fn explained(error: CommitError) -> SiteError {
     let CommitError::Refused { refusal, detail } = &error else {
-        return error::of_commit(error).into();
+        return S3Error::from(error).into();
     };
     SiteError::Conflict(match refusal {
         Refusal::TooSoon if detail.is_empty() => return error::still_counting().into(),
@@ -79,7 +80,7 @@ fn explained(error: CommitError) -> SiteError {
             limits::SITE_PEERS_MAX + 1,
             limits::SITE_NUMBERS_MAX
         ),
-        _ => return error::of_commit(error).into(),
+        _ => return S3Error::from(error).into(),
     })
 }
 

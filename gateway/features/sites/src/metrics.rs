@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use cairn_api::sites::{MissingChanges, PeerReport, Report, State};
-use cairn_data::error;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
@@ -181,8 +180,7 @@ async fn lifecycle_delay(service: &Service) -> Result<Option<u64>, S3Error> {
         kind: 0,
         after: u64::MAX,
     };
-    let answer = service.path.metadata.configured(no_buckets).await;
-    let answer = answer.map_err(error::of_query)?;
+    let answer = service.path.metadata.configured(no_buckets).await?;
     let heard = service.heard_buckets(&answer).await?.all;
     let until_ms = heard.until.millis();
     Ok((until_ms > 0).then(|| (heard.now.millis() - until_ms) / 1_000))

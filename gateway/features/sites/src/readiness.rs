@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 
 use cairn_api::sites::State;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::{GetSiteProgress, SiteProgress};
 use cairn_world::lock;
@@ -24,7 +23,7 @@ impl Exchange {
 
     pub(crate) async fn read_state(&self) -> Result<(SiteProgress, State), S3Error> {
         let answer = self.service.path.metadata.site_progress(GetSiteProgress {});
-        let progress = answer.await.map_err(error::of_query)?;
+        let progress = answer.await?;
         let state = self.state_of(&progress).await?;
         self.may_be_closed
             .store(state.is_closed(), Ordering::Relaxed);

@@ -2,9 +2,9 @@
 
 use cairn_api::sites::{DefaultsChange, LocalBucket, NewBuckets, NewSite, ShareRequest};
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::{limits, typed};
+use cairn_objects::S3Error;
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Bucket, BucketDefaults, ChangeSites, GetBucket, Refusal};
@@ -140,7 +140,7 @@ impl Exchange {
 
 fn explained(error: CommitError) -> SiteError {
     let CommitError::Refused { refusal, detail } = &error else {
-        return error::of_commit(error).into();
+        return S3Error::from(error).into();
     };
     SiteError::Conflict(match refusal {
         Refusal::BucketExists => {
@@ -156,6 +156,6 @@ fn explained(error: CommitError) -> SiteError {
             "{} buckets are being shared; wait until one is complete",
             limits::SITE_SHARINGS_MAX
         ),
-        _ => return error::of_commit(error).into(),
+        _ => return S3Error::from(error).into(),
     })
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use cairn_api::sites::State;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::S3Error;
 use cairn_wire::metadata::{self as wire, Fitness, SiteProgress};
 use cairn_world::lock;
@@ -185,13 +184,7 @@ impl Exchange {
         if lines.is_empty() || self.network().is_ok() {
             return Ok(false);
         }
-        let view = self
-            .service
-            .path
-            .views
-            .get()
-            .await
-            .map_err(error::of_query)?;
+        let view = self.service.path.views.get().await?;
         let valid = Duration::from_millis(tuning::STATE_VALID_MS);
         // In a cluster, the gateway with these options may start later.
         let looks = lock(&self.memory).looks;

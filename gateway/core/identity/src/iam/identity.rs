@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, SecretKey, Timestamp};
 use cairn_policy::{Fault, Place, Policy};
@@ -195,8 +194,7 @@ impl Identities {
     #[boxed]
     pub async fn present_user(&self, account: &str, user: &str) -> Result<Option<User>, S3Error> {
         let query = wire::ListUsers { sealed: true };
-        let roots = self.metadata.users(query).await;
-        let mut roots = roots.map_err(error::of_query)?.users.into_iter();
+        let mut roots = self.metadata.users(query).await?.users.into_iter();
         let Some(root) = roots.find(|row| row.id == account) else {
             return Ok(None);
         };
@@ -310,8 +308,7 @@ impl Identities {
                 records,
                 ..wire::GetAccount::default()
             };
-            let answer = self.metadata.account(query).await;
-            let answer = answer.map_err(error::of_query)?;
+            let answer = self.metadata.account(query).await?;
             if revision
                 .as_ref()
                 .is_some_and(|known| *known != answer.revision)

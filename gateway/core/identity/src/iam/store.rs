@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
@@ -320,8 +319,7 @@ impl Identities {
                 keys_after,
                 ..wire::GetAccount::default()
             };
-            let answer = self.metadata.account(query).await;
-            let Some(page) = answer.map_err(error::of_query)?.keys else {
+            let Some(page) = self.metadata.account(query).await?.keys else {
                 return Ok(known);
             };
             keys.extend(page.keys);
@@ -356,7 +354,7 @@ impl Identities {
             limit: limits::RECORDS_PER_ANSWER,
             keys_after: None,
         };
-        self.metadata.account(query).await.map_err(error::of_query)
+        Ok(self.metadata.account(query).await?)
     }
 
     /// Reads all records of an account. Returns `None` if the account has changed in the meantime.
@@ -450,7 +448,7 @@ impl Identities {
                 let message = "The record is too large. Remove policies or tags from it.";
                 return Err(IamError::new(IamCode::LimitExceeded, message));
             }
-            Err(refused) => return Err(error::of_commit(refused).into()),
+            Err(refused) => return Err(S3Error::from(refused).into()),
         };
         let known = Known {
             revision: reply.version,
@@ -545,8 +543,7 @@ impl Identities {
             access_key: access_key.to_owned(),
             sealed: true,
         };
-        let answer = self.metadata.user(query).await;
-        Ok(answer.map_err(error::of_query)?.users.pop())
+        Ok(self.metadata.user(query).await?.users.pop())
     }
 
     /// Returns when an access key was last used, in milliseconds since 1970, to about an hour. 0 if no use is recorded.

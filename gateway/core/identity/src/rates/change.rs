@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
@@ -133,7 +132,7 @@ impl Identities {
                     refusal: Refusal::NoSuchUser,
                     ..
                 }) => return Err(LimitError::NoSuchAccount),
-                Err(refused) => return Err(error::of_commit(refused).into()),
+                Err(refused) => return Err(S3Error::from(refused).into()),
             }
         }
         Err(S3Error::new(Code::OperationAborted).into())

@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
@@ -171,8 +170,7 @@ impl Identities {
             limit: limits::RECORDS_PER_ANSWER,
             ..wire::GetAccount::default()
         };
-        let answer = self.metadata.account(query).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.metadata.account(query).await?;
         let records = answer.records.into_iter();
         let limits = records.filter_map(|record| {
             let limit = serde_json::from_slice(&record.document);
@@ -211,7 +209,7 @@ impl Identities {
         // A gateway counts while it has an open session, so this one needs a session too.
         let _session = self.enter().await?;
         let answer = self.metadata.sessions(wire::GetSessions {}).await;
-        let number = answer.map_err(error::of_query)?.gateways.max(1);
+        let number = answer?.gateways.max(1);
         self.limits.gateways.number.store(number, Ordering::Relaxed);
         Ok(())
     }

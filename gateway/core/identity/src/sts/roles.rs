@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_policy::{Account, Caller, OperatorAction, Place, Policy};
 
@@ -152,7 +151,7 @@ impl Identities {
         let role = self.role(&owner.id, name).await?;
         // The path is part of the ARN.
         let role = role.filter(|role| role.arn == arn);
-        let view = self.views.get().await.map_err(error::of_query)?;
+        let view = self.views.get().await.map_err(S3Error::from)?;
         Ok(role.map(|role| FoundRole {
             role,
             owner: owner.clone(),

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_digest::Sha256;
 use cairn_keys::{DataKey, MasterKey, open_encryption_key, open_session, seal_encryption_key};
 use cairn_objects::{Code, S3Error};
@@ -217,11 +216,7 @@ impl Identities {
             read_at: self.clock.monotonic(),
             ..AcceptedKeys::default()
         };
-        let sites = self
-            .metadata
-            .sites(GetSites {})
-            .await
-            .map_err(error::of_query)?;
+        let sites = self.metadata.sites(GetSites {}).await?;
         let Some(progress) = &sites.progress else {
             return Ok(keys);
         };

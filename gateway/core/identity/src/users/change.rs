@@ -1,7 +1,6 @@
 //! Lists, creates, changes and removes users.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::limits;
 use cairn_objects::S3Error;
@@ -100,7 +99,7 @@ impl From<CommitError> for UserError {
                 refusal: Refusal::UserConflict,
                 ..
             } => Self::AccessKeyTaken,
-            error => Self::Other(error::of_commit(error)),
+            error => Self::Other(error.into()),
         }
     }
 }
@@ -264,8 +263,7 @@ impl Identities {
             account: id.to_owned(),
             ..wire::GetAccount::default()
         };
-        let answer = self.metadata.account(query).await;
-        Ok(answer.map_err(error::of_query)?.closed)
+        Ok(self.metadata.account(query).await?.closed)
     }
 
     /// Removes the user with this access key.
@@ -303,7 +301,7 @@ impl Identities {
     #[boxed]
     pub async fn read_users(&self) -> Result<Vec<wire::User>, S3Error> {
         let answer = self.metadata.users(wire::ListUsers { sealed: true }).await;
-        Ok(answer.map_err(error::of_query)?.users)
+        Ok(answer?.users)
     }
 
     /// Refuses to change the root user of a single server, which sets its keys at every start. A cluster got them when

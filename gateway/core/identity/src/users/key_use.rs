@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
@@ -51,7 +50,7 @@ impl Identities {
         }
         let command = Command::RecordKeyUse(wire::RecordKeyUse { access_keys });
         let session = self.enter().await?;
-        session.propose(command).await.map_err(error::of_commit)?;
+        session.propose(command).await?;
         Ok(())
     }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_keys::{MasterKey, open_user, seal_user};
 use cairn_objects::{Code, S3Error, SecretKey};
 use cairn_wire::metadata as wire;
@@ -63,7 +62,7 @@ impl Identities {
     #[boxed]
     pub async fn read_master_key(&self) -> Result<MasterKey, S3Error> {
         let answer = self.metadata.master_key(wire::GetMasterKey {}).await;
-        let key = MasterKey::from_bytes(&answer.map_err(error::of_query)?.key);
+        let key = MasterKey::from_bytes(&answer?.key);
         let key = key.ok_or_else(|| S3Error::new(Code::InternalError))?;
         self.master_key.set(key.clone());
         Ok(key)

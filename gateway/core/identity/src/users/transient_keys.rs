@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 
@@ -65,7 +64,7 @@ impl Identities {
             return Ok(None);
         };
         let answer = self.metadata.users(wire::ListUsers { sealed: true }).await;
-        let mut users = answer.map_err(error::of_query)?.users.into_iter();
+        let mut users = answer?.users.into_iter();
         Ok(users.find(|user| user.root).map(|root| wire::User {
             access_key: access_key.to_owned(),
             secret_key: secret_key.to_owned(),

@@ -1,7 +1,6 @@
 //! Creates a bucket.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_identity::Origin;
 use cairn_objects::settings::{OwnershipControls, PublicAccessBlock, Setting, Tagging};
@@ -124,7 +123,7 @@ impl Service {
                 let message = "Multi-site replication is not configured. Create an ordinary bucket, and name it in `cairn site token --local`.";
                 Err(S3Error::because(Code::InvalidLocationConstraint, message))
             }
-            Err(error) => Err(error::of_commit(error)),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -159,8 +158,8 @@ impl Service {
             is_local: original.is_local,
             ..Default::default()
         });
-        let created = self.enter().await?.propose(command).await;
-        created.map(drop).map_err(error::of_commit)
+        self.enter().await?.propose(command).await?;
+        Ok(())
     }
 
     /// Returns the result for a bucket that exists already. In us-east-1, AWS reports success to the owner of the
@@ -245,7 +244,7 @@ impl Service {
 
     /// Returns whether new buckets block public access.
     pub(super) async fn blocks_public_access(&self) -> Result<bool, S3Error> {
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         Ok(view.blocks_public_access)
     }
 

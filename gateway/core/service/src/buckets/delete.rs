@@ -1,7 +1,6 @@
 //! Deletes a bucket.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Versioning;
@@ -26,8 +25,7 @@ impl Service {
             limit: 1,
             ..Default::default()
         };
-        let found = self.path.metadata.objects(first).await;
-        if !found.map_err(error::of_query)?.objects.is_empty() {
+        if !self.path.metadata.objects(first).await?.objects.is_empty() {
             return Err(not_empty(bucket));
         }
         if self.unfinished_import(bucket).await?.is_some() {
@@ -42,7 +40,7 @@ impl Service {
         });
         let outcome = session.propose(command).await;
         self.buckets.remove(name);
-        match outcome.map_err(error::of_commit) {
+        match outcome.map_err(S3Error::from) {
             Ok(_) => Ok(()),
             Err(refused) if refused.code() == Code::BucketNotEmpty => Err(not_empty(bucket)),
             Err(refused) => Err(refused.with("BucketName", name)),

@@ -1,7 +1,6 @@
 //! Looks up buckets by name.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_identity::cache;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_rpc::read_index;
@@ -25,8 +24,7 @@ impl Service {
             name: name.to_owned(),
             known_settings: None,
         };
-        let answer = self.path.metadata.bucket(query).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.path.metadata.bucket(query).await?;
         self.encryption.learn(&answer);
         let found = answer.buckets.into_iter().next();
         self.buckets.put(name, begun, found.as_ref());

@@ -1,7 +1,6 @@
 //! Lists the buckets of a user.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_identity::User;
 use cairn_model::limits::LIST_BUCKETS_MAX;
 use cairn_objects::{S3Error, Timestamp};
@@ -61,8 +60,7 @@ impl Service {
             // The buckets of a region can be anywhere among the others.
             limit: list.region.map_or(list.limit, |_| LIST_BUCKETS_MAX),
         };
-        let answer = self.path.metadata.buckets(query).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.path.metadata.buckets(query).await?;
         let last = answer.buckets.last().filter(|_| answer.truncated);
         let last = last.map(|bucket| bucket.name.clone());
         let mut buckets: Vec<ListedBucket> = answer

@@ -3,7 +3,6 @@
 //! All buckets are stored in this cluster. The location constraint with which a bucket was created is its region in
 //! every answer, and has no other effect. Without one, a bucket is in the region of the server.
 
-use cairn_data::error;
 use cairn_data::view::View;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -113,11 +112,11 @@ impl Service {
         }
         let is_allowed = |view: &View| view.location_constraints.iter().any(|one| one == location);
         let views = &self.path.views;
-        let mut view = views.get().await.map_err(error::of_query)?;
+        let mut view = views.get().await?;
         if !is_allowed(&view) {
             // The settings may have changed since the view was read.
             let newer = views.newer_than(Some(&view)).await;
-            view = newer.map_err(error::of_query)?;
+            view = newer?;
         }
         if is_allowed(&view) {
             return Ok(());

@@ -1,7 +1,6 @@
 //! The object ownership of buckets. A bucket that never had ownership controls has the one of the cluster. After its
 //! controls were deleted, it has none, and access control lists apply.
 
-use cairn_data::error;
 use cairn_objects::settings::{OwnershipControls, Settings};
 use cairn_objects::{Code, S3Error};
 
@@ -23,7 +22,7 @@ impl Service {
         if let Some(controls) = controls {
             return Ok(controls.clone());
         }
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         Ok(OwnershipControls::of(&view.object_ownership))
     }
 
@@ -32,7 +31,7 @@ impl Service {
         if let Some(controls) = &settings.ownership_controls {
             return Ok(controls.allow_acls());
         }
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         Ok(OwnershipControls::value_allows_acls(&view.object_ownership))
     }
 

@@ -78,5 +78,5 @@ fn explain(refused: CommitError, bucket: &wire::Bucket) -> S3Error {
                        changed.";
         return S3Error::because(Code::InvalidBucketState, message);
     }
-    error::of_commit(refused)
+    S3Error::from(refused)
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
-use cairn_data::error;
 use cairn_data::read_body::ReadBody;
 use cairn_data::reader::Reader;
 use cairn_identity::User;
@@ -80,7 +79,7 @@ impl Service {
         let length = range.end - range.start;
         let reader = Reader::of_chunk(&self.path, session, row, range);
         let body = ReadBody::open(&self.path, reader, length).await;
-        let body = body.map_err(error::of_read)?;
+        let body = body.map_err(S3Error::from)?;
         Ok((info, Some(body)))
     }
 

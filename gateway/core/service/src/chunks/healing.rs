@@ -10,7 +10,7 @@ use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::readability::ReadabilityCheck;
 use cairn_data::session::Entered;
-use cairn_data::{ReadError, compression, error, stored_chunk, writer};
+use cairn_data::{ReadError, compression, stored_chunk, writer};
 use cairn_model::ChunkId;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -38,10 +38,9 @@ impl Service {
     #[boxed]
     pub async fn is_chunk_unreadable(&self, chunk: ChunkId) -> Result<bool, S3Error> {
         let session = self.enter().await?;
-        let check = ReadabilityCheck::begin(&self.path, &session).await;
-        let check = check.map_err(error::of_query)?;
+        let check = ReadabilityCheck::begin(&self.path, &session).await?;
         let doubtful = check.doubtful(BTreeSet::from([chunk])).await;
-        let Some(row) = doubtful.map_err(error::of_query)?.remove(&chunk) else {
+        let Some(row) = doubtful?.remove(&chunk) else {
             return Ok(false);
         };
         match stored_chunk::read(&self.path, &session, row).await {
@@ -49,7 +48,7 @@ impl Service {
             Err(ReadError::Lost | ReadError::Unavailable) => {
                 Ok(self.stored_chunk(chunk).await?.is_some())
             }
-            Err(failure @ (ReadError::Busy | ReadError::Query(_))) => Err(error::of_read(failure)),
+            Err(failure @ (ReadError::Busy | ReadError::Query(_))) => Err(failure.into()),
         }
     }
 
@@ -73,7 +72,7 @@ impl Service {
             let message = "The copy of the chunk has another length.";
             return Err(S3Error::because(Code::BadDigest, message));
         }
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         let class = view.pools.leading_class(&row);
         let body = ChunkBody::new(
             Pieces(pieces.into_iter()),
@@ -86,11 +85,11 @@ impl Service {
         let command = Command::HealChunk(wire::HealChunk {
             chunk: Some(wire::RecodedChunk {
                 domain: chunk.domain.0,
-                chunk: Some(written.await.map_err(error::of_write)?.0),
+                chunk: Some(written.await?.0),
                 from: row.incarnation.clone(),
             }),
         });
-        let reply = session.propose(command).await.map_err(error::of_commit)?;
+        let reply = session.propose(command).await?;
         if reply.number == 0 {
             return Ok(ChunkHealing::Obsolete);
         }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::layout::Layout;
 use cairn_data::metadata::QueryError;
 use cairn_data::pieces::{self, Piece};
@@ -151,9 +150,7 @@ impl Service {
             &object,
             offset..object.length,
         );
-        pieces::remove_contained(layout, limits::CAS_BASE_CHUNKS_MAX, chunks)
-            .await
-            .map_err(error::of_query)
+        Ok(pieces::remove_contained(layout, limits::CAS_BASE_CHUNKS_MAX, chunks).await?)
     }
 
     /// Authorizes a read of an object, and lists at most `limit` of its chunks from a byte offset on.
@@ -206,10 +203,10 @@ impl Service {
             &object,
             offset..object.length,
         );
-        let pieces = pieces::first(layout, if encrypted { 0 } else { limit }).await;
-        let pieces = pieces.map_err(error::of_query)?;
-        let chunks = self.listed(&session, access.domain(), &found.chunks, offset, pieces);
-        let chunks = chunks.await.map_err(error::of_query)?;
+        let pieces = pieces::first(layout, if encrypted { 0 } else { limit }).await?;
+        let chunks = self
+            .listed(&session, access.domain(), &found.chunks, offset, pieces)
+            .await?;
         let end = chunks
             .last()
             .map_or(offset, |last| last.offset + last.length);

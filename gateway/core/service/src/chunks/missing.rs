@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_identity::User;
 use cairn_model::{Sha256, limits};
@@ -37,7 +36,7 @@ impl Service {
         let mut missing: BTreeSet<Sha256> = hashes.iter().copied().collect();
         missing.remove(&EMPTY);
         let rows = self.chunk_rows(user.domain, &missing).await?;
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         let fit: Vec<(Sha256, u32)> = rows
             .iter()
             .filter(|(_, row)| self.may_claim(&view, row))

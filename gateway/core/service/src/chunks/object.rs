@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_data::WriteError;
 use cairn_data::content_digest;
 use cairn_data::metadata::CommitError;
 use cairn_data::writer::{Stored, Written};
-use cairn_data::{WriteError, error};
 use cairn_digest::Crc64;
 use cairn_model::{DomainId, Sha256, limits};
 use cairn_objects::digest::{Algorithm, Checksum, ObjectChecksum};
@@ -197,7 +197,7 @@ impl Service {
                 refusal: Refusal::NoSuchChunk,
                 detail,
             }) => self.missing_now(access.domain(), chunks, &detail).await,
-            failed => error::of_write(failed).into(),
+            failed => S3Error::from(failed).into(),
         }
     }
 
@@ -212,7 +212,7 @@ impl Service {
     ) -> Result<Rows, ChunkError> {
         let mut hashes: BTreeSet<Sha256> = chunks.iter().map(|(hash, _)| *hash).collect();
         let rows = self.chunk_rows(domain, &hashes).await?;
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await.map_err(S3Error::from)?;
         let is_fit = |hash: &Sha256| rows.get(hash).is_some_and(|row| self.may_claim(&view, row));
         hashes.retain(|hash| !is_fit(hash));
         if hashes.is_empty() {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cairn_boxed::boxed;
 use cairn_data::ack::Redundancy;
 use cairn_data::session::Entered;
-use cairn_data::{Frames, error, writer};
+use cairn_data::{Frames, writer};
 use cairn_identity::User;
 use cairn_model::{DomainId, Sha256};
 use cairn_objects::{Code, S3Error};
@@ -79,7 +79,7 @@ impl Service {
         };
         let _place = self.reserve_upload(user.domain, length)?;
         // The metadata assumes that an older session has written to the lost disk, and would refuse a claim of the chunk.
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         self.sessions.retire_up_to(view.session_before_rebuild);
         let session = self.enter().await?;
         let body = ChunkBody::new(frames, length, hash, &self.path.hashing);
@@ -109,7 +109,7 @@ impl Service {
         length: u64,
     ) -> Result<Option<wire::Chunk>, S3Error> {
         let mut rows = self.chunk_rows(domain, &BTreeSet::from([hash])).await?;
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         let is_fit = |row: &wire::Chunk| {
             u64::from(row.length) == length
                 && rows::is_fit(&view, row)
@@ -125,8 +125,7 @@ impl Service {
         terms: LeaseTerms<'_>,
         body: ChunkBody<F>,
     ) -> Result<StoredChunk, S3Error> {
-        let written = writer::write_chunk(&self.path, session, terms.domain, body).await;
-        let (extent, ()) = written.map_err(error::of_write)?;
+        let (extent, ()) = writer::write_chunk(&self.path, session, terms.domain, body).await?;
         let stored = StoredChunk::of(extent.coding, &extent.missing);
         let reply = rows::lease(session, terms, vec![extent]).await?;
         Ok(StoredChunk {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::ack::Redundancy;
-use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_data::view::View;
 use cairn_model::{DomainId, Incarnation, Sha256, limits};
@@ -53,8 +52,7 @@ impl Service {
                 chunks: chunks.collect(),
                 holder: holder.clone(),
             };
-            let answer = self.path.metadata.chunks(query).await;
-            let rows = answer.map_err(error::of_query)?.chunks;
+            let rows = self.path.metadata.chunks(query).await?.chunks;
             for row in rows.into_iter().filter(|row| !row.encrypted) {
                 if let Ok(digest) = <[u8; 32]>::try_from(row.sha256.as_ref()) {
                     found.insert(Sha256(digest), row);
@@ -153,6 +151,5 @@ pub(super) async fn lease(
             .unwrap_or_default(),
         allowance: terms.allowance,
     };
-    let leased = session.propose(Command::PutLeases(command)).await;
-    leased.map_err(error::of_commit)
+    Ok(session.propose(Command::PutLeases(command)).await?)
 }

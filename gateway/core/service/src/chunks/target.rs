@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_identity::{Identity, User};
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_objects::{BucketName, ObjectKey, S3Error};
@@ -142,8 +141,7 @@ impl Service {
                 account: account.to_owned(),
                 from: sweep.next.clone(),
             };
-            let found = self.path.metadata.target_leases(query).await;
-            let found = found.map_err(error::of_query)?;
+            let found = self.path.metadata.target_leases(query).await?;
             if let Some(leases) = found.leases {
                 sweep.ended += self.propose_end(leases).await?;
             }
@@ -173,7 +171,6 @@ impl Service {
 
     async fn propose_end(&self, leases: wire::EndLeases) -> Result<u64, S3Error> {
         let command = Command::EndLeases(leases);
-        let reply = self.enter().await?.propose(command).await;
-        Ok(reply.map_err(error::of_commit)?.number)
+        Ok(self.enter().await?.propose(command).await?.number)
     }
 }

@@ -7,7 +7,7 @@ use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
-use cairn_data::{Frames, ReadError, error, writer};
+use cairn_data::{Frames, ReadError, writer};
 use cairn_model::ChunkId;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -38,11 +38,7 @@ impl Service {
                 ..wire::GetChunks::default()
             })
             .await;
-        Ok(answer
-            .map_err(error::of_query)?
-            .chunks
-            .pop()
-            .filter(|row| row.live))
+        Ok(answer?.chunks.pop().filter(|row| row.live))
     }
 
     /// Returns whether a new version may refer to a chunk without writing it.
@@ -51,7 +47,7 @@ impl Service {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn has_stored_chunk(&self, chunk: ChunkId) -> Result<bool, S3Error> {
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         Ok(self
             .stored_chunk(chunk)
             .await?
@@ -89,7 +85,7 @@ impl Service {
         let failed = |failure| match failure {
             ReadError::Lost => S3Error::because(Code::ServiceUnavailable, Code::DataLost.message()),
             ReadError::Unavailable | ReadError::Busy | ReadError::Query(_) => {
-                error::of_read(failure)
+                S3Error::from(failure)
             }
         };
         while let Some(more) = reader.next().await.map_err(failed)? {
@@ -117,6 +113,6 @@ impl Service {
             &self.path.hashing,
         );
         let written = writer::write_chunk(&self.path, session, chunk.domain, body).await;
-        Ok(written.map_err(error::of_write)?.0)
+        Ok(written?.0)
     }
 }

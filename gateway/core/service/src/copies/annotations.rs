@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cairn_data::metadata::CommitError;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
-use cairn_data::{error, writer};
+use cairn_data::writer;
 use cairn_objects::encryption::RequestedEncryption;
 use cairn_objects::{Code, ObjectKey, ObjectLock, S3Error};
 use cairn_wire::metadata as wire;
@@ -100,8 +100,8 @@ impl Service {
             let (session, body) = self.source_text(session, source, content);
             let form = crypto::stored_form(encryption, self.entropy.as_ref())?;
             let bucket = access.bucket();
-            let stored = writer::write(&self.path, session, bucket, class, form, body).await;
-            let (session, written, verified) = stored.map_err(error::of_write)?;
+            let (session, written, verified) =
+                writer::write(&self.path, session, bucket, class, form, body).await?;
             let put = wire::PutAnnotation {
                 name: annotation.name,
                 etag: crypto::etag(encryption, &written.body, verified.etag()),
@@ -139,7 +139,7 @@ impl Service {
                     refusal: Refusal::RowChanged | Refusal::NoSuchKey,
                     ..
                 }) => return Ok(()),
-                Err(refused) => return Err(error::of_commit(refused)),
+                Err(refused) => return Err(refused.into()),
             }
         }
         Ok(())

@@ -13,8 +13,6 @@ use cairn_objects::digest::{Algorithm, Digests, EtagKind, Expect, Verified};
 use cairn_objects::{Code, S3Error};
 use cairn_world::PooledBuf;
 
-use crate::error;
-
 /// Where the bytes of a copy come from.
 #[derive(Debug)]
 pub(super) enum CopyReader {
@@ -82,7 +80,7 @@ impl CopyBody {
                 return Ok(Some(piece));
             }
             let next = match &mut self.reader {
-                CopyReader::Stored(reader) => reader.next().await.map_err(error::of_read)?,
+                CopyReader::Stored(reader) => reader.next().await?,
                 CopyReader::Archived(reader) => reader.next().await?,
             };
             match next {

@@ -17,7 +17,7 @@
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::session::Entered;
-use cairn_data::{error, writer};
+use cairn_data::writer;
 use cairn_keys::DataKey;
 use cairn_objects::conditions::{ReadConditions, WriteConditions};
 use cairn_objects::digest::{Algorithm, Checksum};
@@ -382,7 +382,7 @@ impl Service {
         let form = crypto::stored_form(encryption, self.entropy.as_ref())?;
         let bucket = access.bucket();
         let stored = writer::write(&self.path, session, bucket, make.class, form, body).await;
-        let stored = stored.map_err(|error| Failure::Transfer(error::of_write(error)))?;
+        let stored = stored.map_err(|error| Failure::Transfer(error.into()))?;
         let (session, written, verified) = stored;
         let copied = wire::Attributes {
             etag: crypto::etag(encryption, &written.body, verified.etag()),

@@ -9,7 +9,7 @@ use std::ops::Range;
 use cairn_boxed::boxed;
 use cairn_data::manifest::{self, ReferError, Referred};
 use cairn_data::session::Entered;
-use cairn_data::{error, writer};
+use cairn_data::writer;
 use cairn_model::limits;
 use cairn_objects::digest::{Algorithm, ObjectChecksum};
 use cairn_objects::encryption::CustomerKey;
@@ -180,12 +180,12 @@ impl Service {
             return Ok(None);
         }
         self.check_not_lost(session, source, range.clone()).await?;
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await.map_err(S3Error::from)?;
         let stamp = session.stamp(view.group);
         let layout = self.source_layout(source, range);
         let referred = manifest::refer(session, stamp, access.bucket().id, layout).await;
         referred.map_err(|error| match error {
-            ReferError::Query(error) => Failure::Transfer(error::of_query(error)),
+            ReferError::Query(error) => Failure::Transfer(error.into()),
             ReferError::Commit(error) => error.into(),
         })
     }
@@ -214,7 +214,7 @@ impl Service {
                 body,
             ))
             .await;
-            let (extent, _) = written.map_err(|error| Failure::Transfer(error::of_write(error)))?;
+            let (extent, _) = written.map_err(|error| Failure::Transfer(error.into()))?;
             tail = Some(extent);
         }
         let checksum = ObjectChecksum::full(digests.checksum.clone());
@@ -239,7 +239,7 @@ impl Service {
         let form = crypto::stored_form(to.encryption, self.entropy.as_ref())?;
         let (bucket, class) = (access.bucket(), to.upload.class());
         let stored = writer::write(&self.path, session, bucket, class, form, body).await;
-        let stored = stored.map_err(|error| Failure::Transfer(error::of_write(error)))?;
+        let stored = stored.map_err(|error| Failure::Transfer(error.into()))?;
         let (session, written, verified) = stored;
         let checksums = attributes::of_one_piece(verified.checksum(), written.crc64nvme);
         let digests = RangeDigests {

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use cairn_data::content_digest::UploadDigest;
 use cairn_data::documents::receipt_logs_of;
 use cairn_data::session::Entered;
-use cairn_data::{error, layout, range_checksum};
+use cairn_data::{layout, range_checksum};
 use cairn_model::limits;
 use cairn_objects::digest::{Algorithm, Checksum, crc64nvme_etag, etag_digest};
 use cairn_objects::{Code, S3Error};
@@ -85,7 +85,7 @@ impl Service {
         (copied.source.on_transfer)();
         let layout = self.source_layout(copied.source, copied.range.clone());
         let sum = range_checksum::crc64nvme(&self.path, copied.session, layout).await;
-        let sum = sum.map_err(|error| Failure::Transfer(error::of_read(error)))?;
+        let sum = sum.map_err(|error| Failure::Transfer(error.into()))?;
         let checksum = Checksum::new(Algorithm::Crc64Nvme, &sum.to_be_bytes());
         Ok(RangeDigests {
             etag: etag.unwrap_or_else(|| crc64nvme_etag(sum, length)),
@@ -103,7 +103,7 @@ impl Service {
         let object = &copied.source.object;
         if let Some(Place::PartPages(list)) = &object.place {
             let part = layout::part_at(&self.path.pages, list, copied.range.clone()).await;
-            let part = part.map_err(|error| Failure::Transfer(error::of_query(error)))?;
+            let part = part.map_err(|error| Failure::Transfer(error.into()))?;
             return Ok(part.map(|part| StoredPiece {
                 checksum: attributes::of_whole(&part.checksums, copied.algorithm),
                 etag: part.etag,

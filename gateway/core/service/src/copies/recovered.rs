@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_data::archived::{ArchivedBody, ArchivedStore, malformed};
-use cairn_data::{error, writer};
+use cairn_data::writer;
 use cairn_model::{DomainId, limits};
 use cairn_objects::conditions::WriteConditions;
 use cairn_objects::digest::{Algorithm, MultipartChecksum};
@@ -314,8 +314,8 @@ impl Service {
             .ok_or_else(malformed)?;
         let body = self.archived_body(source, Algorithm::Crc64Nvme, body)?;
         let session = self.enter().await?;
-        let stored = writer::write(&self.path, session, access.bucket(), &class, form, body).await;
-        let (session, written, _) = stored.map_err(error::of_write)?;
+        let (session, written, _) =
+            writer::write(&self.path, session, access.bucket(), &class, form, body).await?;
         let mut command = wire::PutObject {
             bucket: access.bucket().id,
             key: to_bytes(source.key),
@@ -333,10 +333,7 @@ impl Service {
             ..Default::default()
         };
         access.guard_versions(command.conditions.get_or_insert_default());
-        session
-            .propose(Command::PutObject(command))
-            .await
-            .map_err(error::of_commit)
+        Ok(session.propose(Command::PutObject(command)).await?)
     }
 
     /// A failure leaves the upload behind, so that the next attempt can use its parts.
@@ -401,9 +398,6 @@ impl Service {
             row.checksums.clone_from(&source.row.checksums);
         }
         let session = self.enter().await?;
-        session
-            .propose(Command::CompleteUpload(command))
-            .await
-            .map_err(error::of_commit)
+        Ok(session.propose(Command::CompleteUpload(command)).await?)
     }
 }

@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::layout::Layout;
 use cairn_data::metadata::CommitError;
 use cairn_data::readability::{Readability, ReadabilityCheck};
@@ -82,7 +81,7 @@ impl From<CommitError> for Failure {
                 refusal: Refusal::SourceChanged | Refusal::NoSuchChunk,
                 ..
             } => Self::SourceChanged,
-            other => Self::Final(error::of_commit(other)),
+            other => Self::Final(other.into()),
         }
     }
 }
@@ -172,7 +171,7 @@ impl Service {
         source: &Source<'_>,
         range: Range<u64>,
     ) -> Result<(), Failure> {
-        let failed = |error| Failure::Transfer(error::of_query(error));
+        let failed = |error| Failure::Transfer(error.into());
         let check = ReadabilityCheck::begin(&self.path, session).await;
         let mut check = check.map_err(failed)?.knowing(&source.chunks);
         let domain = source.access.domain();

@@ -1,7 +1,6 @@
 //! Creates and changes KMS keys for an administrator.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::kms_key::{DEFAULT_KEY, is_in_vault, is_key_id};
 use cairn_model::limits;
@@ -78,7 +77,7 @@ impl From<S3Error> for KeyError {
 impl From<CommitError> for KeyError {
     fn from(error: CommitError) -> Self {
         let CommitError::Refused { refusal, .. } = &error else {
-            return Self::Other(error::of_commit(error));
+            return Self::Other(error.into());
         };
         match refusal {
             Refusal::NoSuchKey => Self::NoSuchKey,
@@ -89,7 +88,7 @@ impl From<CommitError> for KeyError {
                 limits::ENCRYPTION_KEYS_MAX,
                 limits::ENCRYPTION_KEY_VERSIONS_MAX
             )),
-            _ => Self::Other(error::of_commit(error)),
+            _ => Self::Other(error.into()),
         }
     }
 }
@@ -125,8 +124,7 @@ impl Service {
                 after: all.last().map_or_else(String::new, |last| last.id.clone()),
                 limit: limits::ENCRYPTION_KEYS_PER_ANSWER,
             };
-            let answer = self.path.metadata.encryption_keys(query).await;
-            let answer = answer.map_err(error::of_query)?;
+            let answer = self.path.metadata.encryption_keys(query).await?;
             let is_last = !answer.truncated || answer.keys.is_empty();
             all.extend(answer.keys.into_iter().map(KeyInfo::from));
             if is_last {

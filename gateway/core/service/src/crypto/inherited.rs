@@ -4,7 +4,6 @@
 //! key of that object, because the writer may lack the permission for the key, and would not expect an ETag that is no MD5.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_keys::DataKey;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
@@ -91,7 +90,7 @@ impl Service {
                 refusal: Refusal::RowChanged,
                 ..
             }) => Err(refusal()),
-            Err(failed) => Err(error::of_commit(failed)),
+            Err(failed) => Err(failed.into()),
         }
     }
 }

@@ -5,7 +5,6 @@
 //! ```
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::key_service::KeyService;
 use cairn_data::metadata::CommitError;
 use cairn_keys::{CannotDecrypt, DataKey, open_encryption_key, seal_encryption_key};
@@ -123,8 +122,7 @@ impl Service {
             id: id.to_owned(),
             ..Default::default()
         };
-        let answer = self.path.metadata.encryption_keys(query).await;
-        Ok(answer.map_err(error::of_query)?.keys.pop())
+        Ok(self.path.metadata.encryption_keys(query).await?.keys.pop())
     }
 
     /// Creates the key `aws/s3`, which exists without a request.
@@ -136,7 +134,7 @@ impl Service {
                 refusal: Refusal::RowChanged,
                 ..
             }) => self.usable_key(DEFAULT_KEY).await,
-            Err(refused) => Err(error::of_commit(refused)),
+            Err(refused) => Err(refused.into()),
         }
     }
 

@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
@@ -98,13 +97,13 @@ impl Service {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn encrypts_by_default(&self) -> Result<bool, S3Error> {
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         Ok(view.encrypts || self.encryption.option == Some(true))
     }
 
     async fn set_store_encryption(&self, encrypts: bool) -> Result<(), S3Error> {
         let views = &self.path.views;
-        if views.get().await.map_err(error::of_query)?.encrypts == encrypts {
+        if views.get().await?.encrypts == encrypts {
             return Ok(());
         }
         views
@@ -118,11 +117,10 @@ impl Service {
             encrypts: Some(encrypts),
             ..wire::PutSafeguards::default()
         });
-        let stored = self.enter().await?.propose(command).await;
-        stored.map_err(error::of_commit)?;
+        self.enter().await?.propose(command).await?;
         self.encryption.is_stored.store(encrypts, Ordering::Relaxed);
         tracing::info!(encrypts, "the store's default encryption was changed");
-        let refreshed = views.newer_than(views.cached().as_ref()).await;
-        refreshed.map(drop).map_err(error::of_query)
+        views.newer_than(views.cached().as_ref()).await?;
+        Ok(())
     }
 }

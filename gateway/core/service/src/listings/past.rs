@@ -1,6 +1,5 @@
 //! Lists the objects of a bucket as they were at a point in time, or as a snapshot shows them.
 
-use cairn_data::error;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
@@ -28,8 +27,7 @@ impl Service {
         }
         query.as_of_ms = time.map(Timestamp::millis);
         loop {
-            let answer = self.path.metadata.objects(query.clone()).await;
-            let answer = answer.map_err(error::of_query)?;
+            let answer = self.path.metadata.objects(query.clone()).await?;
             check_time(bucket, answer.earliest_ms)?;
             let is_empty = answer.objects.is_empty() && answer.common_prefixes.is_empty();
             if !is_empty || !answer.truncated {

@@ -3,7 +3,6 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::RowVersion;
 use cairn_objects::digest::Algorithm;
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
@@ -151,8 +150,7 @@ impl Service {
             limit: list.limit,
             with_chunks: false,
         };
-        let answer = self.path.metadata.versions(query).await;
-        let mut answer = answer.map_err(error::of_query)?;
+        let mut answer = self.path.metadata.versions(query).await?;
         if let Some(source) = &access.settings().import_source
             && !source.has_versions()
             && access.is_plain_s3()

@@ -1,7 +1,7 @@
 //! Reads the attributes of an object and of its parts.
 
 use cairn_boxed::boxed;
-use cairn_data::{error, layout};
+use cairn_data::layout;
 use cairn_objects::digest::{Checksum, ObjectChecksum};
 use cairn_objects::encryption::CustomerKey;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
@@ -124,8 +124,8 @@ impl Service {
         whole: Option<&ObjectChecksum>,
     ) -> Result<(Vec<ObjectPart>, bool), S3Error> {
         let limit = usize::try_from(page.limit).map_err(|_| S3Error::new(Code::InternalError))?;
-        let found = layout::parts_after(&self.path.pages, list, page.after, limit).await;
-        let (parts, is_truncated) = found.map_err(error::of_query)?;
+        let (parts, is_truncated) =
+            layout::parts_after(&self.path.pages, list, page.after, limit).await?;
         let info = |part: wire::PartRead| ObjectPart {
             number: part.number,
             size: part.length,

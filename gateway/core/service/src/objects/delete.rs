@@ -128,7 +128,7 @@ impl Service {
                 return self.delete_object(&current, asked).await;
             }
             Err(refused) => {
-                let refused = error::of_write(WriteError::from(refused));
+                let refused = S3Error::from(WriteError::from(refused));
                 return Err(self.refused(access, refused).await);
             }
         };
@@ -178,8 +178,7 @@ impl Service {
             recovered: !access.is_import(),
             ..Default::default()
         });
-        let reply = self.enter().await?.propose(command).await;
-        let reply = reply.map_err(error::of_commit)?;
+        let reply = self.enter().await?.propose(command).await?;
         outcome(access, None, reply.deleted.first()).map(drop)
     }
 
@@ -302,7 +301,7 @@ async fn carry_out(
         if let Err(why @ (CommitError::Unavailable(_) | CommitError::Unknown)) = &reply {
             given_up.get_or_insert(why.to_string());
         }
-        let reply = reply.map_err(error::of_commit);
+        let reply = reply.map_err(S3Error::from);
         for (row, place) in places.into_iter().enumerate() {
             if let Some(result) = results.get_mut(place.at) {
                 *result = match &reply {

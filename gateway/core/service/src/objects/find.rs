@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_model::bucket_snapshot::GONE_MS;
 use cairn_model::planted::{Bug, planted};
@@ -246,8 +245,7 @@ impl Service {
         let mut answer = match version {
             Version::Newest => {
                 let found = self.path.metadata.find(query());
-                let answer = read_index::share(SharedRows::Object, wanted.not_before, found).await;
-                answer.map_err(error::of_query)?
+                read_index::share(SharedRows::Object, wanted.not_before, found).await?
             }
             // Boxed, because requests rarely take this path and would all reserve the memory for it.
             _ => Box::pin(self.query_version(query(), version)).await?,
@@ -267,7 +265,7 @@ impl Service {
                 }
                 Some(Fetched::Here) => {
                     let again = Box::pin(self.path.metadata.find(query())).await;
-                    answer = again.map_err(error::of_query)?;
+                    answer = again?;
                 }
             }
         }
@@ -307,12 +305,7 @@ impl Service {
             bare: false,
         };
         let answer = match version {
-            Version::Newest => self
-                .path
-                .metadata
-                .find(query)
-                .await
-                .map_err(error::of_query)?,
+            Version::Newest => self.path.metadata.find(query).await?,
             _ => self.query_version(query, version).await?,
         };
         let is_same = answer
@@ -343,8 +336,7 @@ impl Service {
             bare: query.bare,
             which: version.which(),
         };
-        let answer = self.path.metadata.find_version(query).await;
-        answer.map_err(error::of_query)
+        Ok(self.path.metadata.find_version(query).await?)
     }
 
     /// Reads the row of a version, and decides on a read of one of its facets.
@@ -526,8 +518,7 @@ impl Service {
             bucket: access.bucket().id,
             key,
         };
-        let answer = self.path.metadata.object(query).await;
-        let object = answer.map_err(error::of_query)?.object;
+        let object = self.path.metadata.object(query).await?.object;
         Ok(object.map(|object| *object))
     }
 }

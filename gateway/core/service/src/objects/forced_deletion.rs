@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::{Code, S3Error, VersionId};
 use cairn_wire::metadata::Versioning;
 
@@ -87,8 +86,7 @@ impl Service {
         let scan = VersionScan::new(bucket, ScanStart::First);
         let mut scan = scan.with_prefix(Bytes::copy_from_slice(prefix));
         loop {
-            let page = scan.next_page(self, PAGE_LEN).await;
-            let page = page.map_err(error::of_query)?;
+            let page = scan.next_page(self, PAGE_LEN).await?;
             for row in &page.versions {
                 if matches!(scope, Scope::Key(key) if *key != *row.key) {
                     return Ok(false);

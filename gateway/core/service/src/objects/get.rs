@@ -4,10 +4,10 @@ use std::sync::LazyLock;
 
 use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
+use cairn_data::layout;
 use cairn_data::read_body::ReadBody;
 use cairn_data::readability::{Readability, ReadabilityCheck};
 use cairn_data::reader::Reader;
-use cairn_data::{error, layout};
 use cairn_objects::conditions::{self, IfRange, ReadConditions, ReadOutcome};
 use cairn_objects::digest::ObjectChecksum;
 use cairn_objects::encryption::{CustomerKey, ShownEncryption};
@@ -111,8 +111,7 @@ impl Service {
         let reader = Reader::new(&self.path, session, access.domain(), &object, range);
         let reader = reader.with_key(data_key).knowing(rows);
         let reader = reader.in_bucket(access.bucket());
-        let body = ReadBody::open(&self.path, reader, length).await;
-        let body = body.map_err(error::of_read)?;
+        let body = ReadBody::open(&self.path, reader, length).await?;
         self.traffic.sent.add_object(access, length);
         Ok((info, Some(body)))
     }
@@ -150,11 +149,11 @@ impl Service {
         object: &wire::Object,
     ) -> Result<Readability, S3Error> {
         let session = self.enter().await?;
-        let check = ReadabilityCheck::begin(&self.path, &session).await;
-        let mut check = check.map_err(error::of_query)?;
+        let mut check = ReadabilityCheck::begin(&self.path, &session).await?;
         let all = 0..object.length;
-        let verdict = check.of_object(access.domain(), object, all, Readability::Unavailable);
-        verdict.await.map_err(error::of_query)
+        Ok(check
+            .of_object(access.domain(), object, all, Readability::Unavailable)
+            .await?)
     }
 
     /// Describes an object by its row, after the conditions and the range have been checked against
@@ -230,8 +229,7 @@ impl Service {
         let whole = object.attributes.as_ref().and_then(attributes::shown);
         let found = match &object.place {
             Some(wire::object::Place::PartPages(list)) => {
-                let found = layout::find_part(&self.path.pages, list, number).await;
-                let found = found.map_err(error::of_query)?;
+                let found = layout::find_part(&self.path.pages, list, number).await?;
                 found.map(|(range, part)| (range, attributes::of_part(whole.as_ref(), &part)))
             }
             _ => (number == 1).then_some((0..total, whole)),

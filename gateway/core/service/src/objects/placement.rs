@@ -1,7 +1,6 @@
 //! Finds the disks of an object, for operators.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::shard_census::ShardCensus;
 use cairn_objects::{ObjectKey, S3Error};
 
@@ -24,7 +23,6 @@ impl Service {
         let _session = self.enter().await?;
         let (access, found) = self.query_object(request, key, version, 0, false).await?;
         let object = self.present(&access, key, version, found.object).await?;
-        let census = ShardCensus::of_object(&self.path, access.domain(), &object).await;
-        census.map_err(error::of_query)
+        Ok(ShardCensus::of_object(&self.path, access.domain(), &object).await?)
     }
 }

@@ -3,7 +3,7 @@
 use cairn_boxed::boxed;
 use cairn_data::session::Entered;
 use cairn_data::writer::{self, Source, Written};
-use cairn_data::{WriteError, error, manifest};
+use cairn_data::{WriteError, manifest};
 use cairn_objects::conditions::WriteConditions;
 use cairn_objects::digest::{ObjectChecksum, Verified};
 use cairn_objects::encryption::{RequestedEncryption, ShownEncryption};
@@ -181,7 +181,7 @@ impl Service {
                 ..output
             }),
             Err(failed) => {
-                let refused = error::of_write(failed);
+                let refused = S3Error::from(failed);
                 Err(attributes::refused_write(key, &conditions, refused))
             }
         }
@@ -201,8 +201,8 @@ impl Service {
         body: S,
     ) -> Result<(Entered, Written, Verified), S3Error> {
         let form = crypto::stored_form(encryption, self.entropy.as_ref())?;
-        let stored = writer::write(&self.path, session, access.bucket(), class, form, body).await;
-        let (session, written, verified) = stored.map_err(error::of_write)?;
+        let (session, written, verified) =
+            writer::write(&self.path, session, access.bucket(), class, form, body).await?;
         #[cfg(debug_assertions)]
         let session = self.simulate_commit_in_another_session(session).await?;
         self.traffic.received.add_object(access, written.length);
@@ -220,8 +220,7 @@ impl Service {
         session: &Entered,
         written: Written,
     ) -> Result<wire::Content, S3Error> {
-        let content = self.stage(access, session, written).await;
-        content.map_err(error::of_write)
+        Ok(self.stage(access, session, written).await?)
     }
 
     /// As [`Service::content`], with the error of the commit.

@@ -8,7 +8,7 @@ use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::JobState;
 
-use crate::{Service, error};
+use crate::Service;
 
 impl Service {
     /// Returns the name of the job that is importing a bucket live. The setting of a cancelled import can stay, so the job decides.
@@ -31,8 +31,7 @@ impl Service {
             name: source.job.clone(),
             ..wire::GetJob::default()
         };
-        let found = self.path.metadata.job(query).await;
-        let job = found.map_err(error::of_query)?.job;
+        let job = self.path.metadata.job(query).await?.job;
         let is_over = |job: &wire::Job| matches!(job.state(), JobState::Done | JobState::Cancelled);
         Ok(job.filter(|job| !is_over(job)).map(|job| job.name))
     }
@@ -64,8 +63,8 @@ impl Service {
             let page = self
                 .path
                 .metadata
-                .configured(wire::ListConfigured { kind, after });
-            let page = page.await.map_err(error::of_query)?;
+                .configured(wire::ListConfigured { kind, after })
+                .await?;
             for bucket in page.buckets {
                 if self.unfinished_import(&bucket).await?.is_some() {
                     names.push(bucket.name);

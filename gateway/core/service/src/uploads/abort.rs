@@ -1,7 +1,6 @@
 //! Aborts a multipart upload.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::{ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -39,6 +38,7 @@ impl Service {
         if outcome.is_err() {
             self.refuse_foreign_upload(upload_id).await?;
         }
-        outcome.map(drop).map_err(error::of_commit)
+        outcome?;
+        Ok(())
     }
 }

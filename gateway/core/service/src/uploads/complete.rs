@@ -11,7 +11,6 @@
 use std::collections::BTreeMap;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_objects::conditions::WriteConditions;
 use cairn_objects::digest::{Algorithm, ChecksumType, ObjectChecksum};
@@ -181,7 +180,7 @@ impl Service {
                     ..
                 }) => return self.completed_before(access, complete).await,
                 Err(other) => {
-                    let refused = error::of_commit(other);
+                    let refused = S3Error::from(other);
                     return Err(attributes::refused_write(key, complete.conditions, refused));
                 }
             }

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::digest::{ChecksumType, MultipartChecksum};
 use cairn_objects::encryption::{RequestedEncryption, ShownEncryption};
 use cairn_objects::lifecycle::Expiry;
@@ -77,7 +76,7 @@ impl Service {
         let encryption = self.new_encryption(access, create.key, create.encryption.as_ref());
         let encryption = encryption.await?;
         let session = self.enter().await?;
-        let view = self.path.views.get().await.map_err(error::of_query)?;
+        let view = self.path.views.get().await?;
         let mut stamp = session.stamp(view.group);
         stamp.counter |= self.upload_mark().await?;
         let upload = stamp.to_bytes();
@@ -98,7 +97,7 @@ impl Service {
             checksum_algorithm: algorithm.unwrap_or_default(),
             checksum_composite: checksum.kind() == ChecksumType::Composite,
         });
-        let reply = session.propose(command).await.map_err(error::of_commit)?;
+        let reply = session.propose(command).await?;
         let initiated = Timestamp::from_millis(reply.modified_ms);
         Ok(CreatedUpload {
             id: id::to_text(&upload),

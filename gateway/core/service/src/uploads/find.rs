@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::digest::{Algorithm, MultipartChecksum};
 use cairn_objects::{ObjectKey, S3Error};
@@ -155,7 +154,7 @@ impl Service {
             upload: id::from_text(upload_id)?,
         };
         let answer = self.path.metadata.upload(query).await;
-        let row = answer.map_err(error::of_query)?.uploads.into_iter().next();
+        let row = answer?.uploads.into_iter().next();
         if row.is_none() {
             Box::pin(self.refuse_foreign_upload(upload_id)).await?;
         }
@@ -180,8 +179,7 @@ impl Service {
             bare: true,
             which: Some(Which::Upload(upload)),
         };
-        let answer = self.path.metadata.find_version(query).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.path.metadata.find_version(query).await?;
         // Another bucket may have got the name.
         let is_same = answer.bucket.is_some_and(|found| found.id == bucket.id);
         Ok(answer.object.filter(|_| is_same).map(|object| *object))

@@ -9,10 +9,10 @@
 use std::ops::Range;
 
 use cairn_boxed::boxed;
+use cairn_data::layout;
 use cairn_data::read_body::ReadBody;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
-use cairn_data::{error, layout};
 use cairn_objects::digest::Checksum;
 use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::range::{ByteRange, Span};
@@ -130,8 +130,7 @@ impl Service {
         let object = as_object(stored.part);
         let reader = Reader::new(&self.path, session, access.domain(), &object, range);
         let reader = reader.with_key(stored.encryption.map(ObjectEncryption::data_key));
-        let body = ReadBody::open(&self.path, reader, length).await;
-        let body = body.map_err(error::of_read)?;
+        let body = ReadBody::open(&self.path, reader, length).await?;
         self.traffic.sent.add_object(access, length);
         Ok(body)
     }
@@ -157,8 +156,7 @@ impl Service {
             limit: 1,
             contents: true,
         };
-        let answer = self.path.metadata.parts(query).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.path.metadata.parts(query).await?;
         let mut parts = answer.parts.into_iter();
         let Some(row) = parts.next().filter(|row| row.number == read.number) else {
             // The upload may have been completed since it was found.
@@ -242,8 +240,7 @@ impl Service {
         let Some(Place::PartPages(list)) = &object.place else {
             return Err(missing());
         };
-        let found = layout::find_part(&self.path.pages, list, read.number).await;
-        let found = found.map_err(error::of_query)?;
+        let found = layout::find_part(&self.path.pages, list, read.number).await?;
         let (_, part) = found.ok_or_else(|| no_such_part(read))?;
         if part.number != read.number {
             let message = "GetPart does not support uploads that were completed with gaps between the part numbers. \

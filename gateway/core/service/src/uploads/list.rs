@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_objects::digest::MultipartChecksum;
 use cairn_objects::settings::OwnershipControls;
 use cairn_objects::{S3Error, Timestamp};
@@ -105,8 +104,7 @@ impl Service {
             after_upload: after_upload.unwrap_or_default(),
             limit: list.limit,
         };
-        let answer = self.path.metadata.uploads(query).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.path.metadata.uploads(query).await?;
         let prefixes = answer.common_prefixes.into_iter();
         let common_prefixes: Vec<String> = prefixes.map(to_text).collect::<Result<_, _>>()?;
         let uploads = answer.uploads.into_iter();

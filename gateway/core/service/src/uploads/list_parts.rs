@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::digest::{Algorithm, Checksum, MultipartChecksum};
 use cairn_objects::lifecycle::Expiry;
@@ -147,7 +146,6 @@ impl Service {
             limit,
             contents: false,
         };
-        let answer = self.path.metadata.parts(query).await;
-        answer.map_err(error::of_query)
+        Ok(self.path.metadata.parts(query).await?)
     }
 }

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use cairn_data::error;
 use cairn_data::reader::Reader;
 use cairn_objects::digest::{
     Algorithm, Checksum, ChecksumType, Digests, EtagKind, Expect, MultipartChecksum,
@@ -129,7 +128,7 @@ impl Service {
             let key = encryption.as_deref().map(ObjectEncryption::data_key);
             let mut reader = reader.with_key(key);
             let mut own = digests(of_parts);
-            while let Some(pieces) = reader.next().await.map_err(error::of_read)? {
+            while let Some(pieces) = reader.next().await? {
                 for piece in pieces {
                     whole.update(&piece);
                     own.update(&piece);
@@ -153,8 +152,7 @@ impl Service {
             limit: 1,
             contents: true,
         };
-        let answer = self.path.metadata.parts(query).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.path.metadata.parts(query).await?;
         let row = answer.parts.into_iter().next();
         let row = row.filter(|row| row.number == listed.number && row.etag == listed.etag);
         let row = row.ok_or_else(|| S3Error::new(Code::InvalidPart))?;

@@ -1,6 +1,5 @@
 //! Writes a part of a multipart upload.
 
-use cairn_data::error;
 use cairn_data::writer::Source;
 use cairn_objects::S3Error;
 use cairn_objects::digest::{Checksum, ObjectChecksum, Verified};
@@ -59,8 +58,7 @@ impl Service {
             content: Some(self.content(access, &session, written).await?),
             etag: etag.clone(),
         };
-        let committed = session.propose(Command::PutPart(command)).await;
-        committed.map_err(error::of_commit)?;
+        session.propose(Command::PutPart(command)).await?;
         Ok(PartOutput {
             etag,
             checksum: match verified.declared() {

@@ -3,7 +3,6 @@
 //! The mark is in the highest 16 bits of the counter, which no session reaches. It also keeps two sites from giving
 //! different uploads the same ID.
 
-use cairn_data::error;
 use cairn_model::Incarnation;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -26,7 +25,7 @@ impl Service {
             return Ok(mark);
         }
         let progress = self.path.metadata.site_progress(wire::GetSiteProgress {});
-        let member = progress.await.map_err(error::of_query)?.member;
+        let member = progress.await?.member;
         let mark = if member == 0 { 0 } else { mark_of(member) };
         self.upload_mark.put("", now, Some(&mark));
         Ok(mark)
@@ -42,8 +41,7 @@ impl Service {
         if mark < IS_MARKED || [0, mark].contains(&self.upload_mark().await?) {
             return Ok(());
         }
-        let sites = self.path.metadata.sites(wire::GetSites {}).await;
-        let members = sites.map_err(error::of_query)?.members;
+        let members = self.path.metadata.sites(wire::GetSites {}).await?.members;
         let marked = members.iter().filter(|row| mark_of(row.member) == mark);
         let Some(site) = marked.min_by_key(|row| row.removed) else {
             return Ok(());

@@ -1,6 +1,5 @@
 //! Keeps the settings of one source from exposing or deleting the objects of clients and of other sources.
 
-use cairn_data::error;
 use cairn_job_runner::Work;
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
@@ -42,8 +41,7 @@ impl ClientObjectSearch {
         let start = ScanStart::stored(self.key.clone().into(), &self.version);
         let page = VersionScan::new(bucket, start)
             .next_page(service, PAGE_LEN)
-            .await
-            .map_err(error::of_query)?;
+            .await?;
         if page
             .versions
             .iter()
@@ -78,8 +76,7 @@ impl Bucket<'_> {
         }
         let first = VersionScan::new(access.bucket().id, ScanStart::First)
             .next_page(service, 1)
-            .await
-            .map_err(error::of_query)?;
+            .await?;
         ImportRecord::update(service, access.bucket(), |record| {
             let was_finished =
                 record.sources.contains(self.source_id) && record.filling_job.is_none();

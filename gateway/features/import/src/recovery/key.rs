@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_data::archived::ArchivedStore;
-use cairn_data::error;
 use cairn_job_runner::{Effect, Failure, ObjectChange, SharedWork, Tally};
 use cairn_model::RowVersion;
 use cairn_model::limits::LIST_KEYS_MAX;
@@ -144,8 +143,7 @@ impl<'a> KeyRecovery<'a> {
         })
         .await?;
         if let Some(access) = &step.access {
-            let list =
-                |query| async move { metadata.versions(query).await.map_err(error::of_query) };
+            let list = |query| async move { metadata.versions(query).await.map_err(S3Error::from) };
             self.here = history(access.bucket().id, self.key, list).await?;
         }
         self.resume(&saved).await?;
@@ -237,7 +235,7 @@ impl<'a> KeyRecovery<'a> {
                 key: to_bytes(self.key),
             };
             let found = service.path.metadata.object(query).await;
-            let now = found.map_err(error::of_query)?.object.unwrap_or_default();
+            let now = found?.object.unwrap_or_default();
             // If another job wrote the version, a client may have made it current by deleting the newer ones.
             if (step.has_written(last)
                 || step.specification.overwrite && versioning == Versioning::Enabled)

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::layout::crc64nvme;
 use cairn_data::readability::Readability;
 use cairn_identity::Origin;
@@ -371,8 +370,7 @@ impl Specification {
 /// Refuses items of which one is known to be lost. A healthy store needs one query for all of them.
 async fn check_none_is_lost(batch: &Batch<'_>, items: &[Item]) -> Result<(), S3Error> {
     let service = batch.work.service;
-    let is_doubtful = service.path.may_have_unreadable_data().await;
-    if !is_doubtful.map_err(error::of_query)? {
+    if !service.path.may_have_unreadable_data().await? {
         return Ok(());
     }
     for item in items {

@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_data::lost_chunks::{LostChunk, LostChunks};
 use cairn_data::session::Entered;
 use cairn_identity::OperatorAction;
@@ -185,7 +184,7 @@ pub(super) async fn heal(
     let mut chunks = LostChunks::new(&service.path, session, access.domain(), row, key);
     let mut left = Vec::new();
     let permit = sources.healing.acquire().await;
-    while let Some(lost) = chunks.next().await.map_err(error::of_query)? {
+    while let Some(lost) = chunks.next().await? {
         match healing.fetch(&lost).await {
             Some((bytes, place)) => {
                 service.heal_chunk(lost.chunk, vec![bytes]).await?;
@@ -219,6 +218,6 @@ async fn is_at_other_sites(service: &Service, access: &BucketAccess) -> Result<b
         .path
         .metadata
         .site_progress(wire::GetSiteProgress {});
-    let has_peers = !sites.await.map_err(error::of_query)?.peers.is_empty();
+    let has_peers = !sites.await?.peers.is_empty();
     Ok(has_peers && !access.bucket().is_local)
 }

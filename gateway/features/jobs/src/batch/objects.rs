@@ -1,7 +1,6 @@
 //! The objects of a batch job: all with a prefix, or those in a list.
 
 use bytes::{Bytes, BytesMut};
-use cairn_data::error;
 use cairn_identity::Origin;
 use cairn_model::limits;
 use cairn_objects::conditions::{EtagMatch, ReadConditions};
@@ -693,7 +692,7 @@ impl ListObject {
         })?;
         let mut text = BytesMut::new();
         if let Some(mut body) = body {
-            while let Some(piece) = body.try_next().await.map_err(error::of_aborted)? {
+            while let Some(piece) = body.try_next().await? {
                 text.extend_from_slice(&piece);
             }
         }

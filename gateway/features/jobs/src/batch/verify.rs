@@ -10,9 +10,9 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
+use cairn_data::layout;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
-use cairn_data::{error, layout};
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_service::access::BucketRequest;
 use cairn_service::spare_copies::CopyKeeper;
@@ -109,7 +109,7 @@ async fn read(
     };
     let mut digest = crc_fast::Digest::new(Crc64Nvme);
     let mut length = 0;
-    while let Some(pieces) = reader.next().await.map_err(error::of_read)? {
+    while let Some(pieces) = reader.next().await? {
         for piece in pieces {
             length += u64::try_from(piece.len()).unwrap_or(u64::MAX);
             digest.update(&piece);

@@ -4,7 +4,6 @@
 //! get its first coding. The search writes no shards. It makes such chunks due, and the status then counts them.
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_data::recoding::Chunks;
 use cairn_data::view::View;
 use cairn_model::{DomainId, limits};
@@ -54,7 +53,7 @@ impl SearchCursor {
             after: self.after_bucket.clone(),
             limit: 1,
         };
-        let next = metadata.usages(next).await.map_err(error::of_query)?;
+        let next = metadata.usages(next).await?;
         let Some(name) = next.usages.into_iter().next().map(|one| one.name) else {
             return Ok(Searched::Everything);
         };
@@ -62,7 +61,7 @@ impl SearchCursor {
             name: name.clone(),
             known_settings: None,
         };
-        let mut found = metadata.bucket(asked).await.map_err(error::of_query)?;
+        let mut found = metadata.bucket(asked).await?;
         let mut done = Self {
             after_bucket: name,
             ..Self::default()
@@ -79,8 +78,7 @@ impl SearchCursor {
         };
         let limit = u32::try_from(limits::ASSIGNED_VERSIONS_PER_ENTRY).unwrap_or(u32::MAX);
         let mut scan = VersionScan::new(bucket.id, start).with_chunks();
-        let page = scan.next_page(service, limit).await;
-        let page = page.map_err(error::of_query)?;
+        let page = scan.next_page(service, limit).await?;
         let search = BucketSearch {
             service,
             view,
@@ -124,8 +122,7 @@ impl BucketSearch<'_> {
         if query.chunks.is_empty() {
             return Ok(());
         }
-        let rows = self.service.path.metadata.chunks(query).await;
-        let rows = rows.map_err(error::of_query)?.chunks;
+        let rows = self.service.path.metadata.chunks(query).await?.chunks;
         let versions = page.iter().filter_map(|listed| {
             let own = &listed.chunks.as_ref()?.sha256;
             self.unlisted(listed, rows.iter().filter(|row| own.contains(&row.sha256)))
@@ -144,8 +141,7 @@ impl BucketSearch<'_> {
         };
         // The session keeps the pages of the manifest.
         let _session = self.service.enter().await?;
-        let found = path.metadata.find_version(query).await;
-        let found = found.map_err(error::of_query)?.object;
+        let found = path.metadata.find_version(query).await?.object;
         let Some(object) = found.filter(|object| object.version == listed.version) else {
             return Ok(());
         };
@@ -153,8 +149,7 @@ impl BucketSearch<'_> {
         let wanted = self.view.placement(&listed.storage_class);
         let mut next = Some(0);
         while let Some(offset) = next {
-            let chunks = Chunks::after(path, domain, &object, offset, wanted).await;
-            let chunks = chunks.map_err(error::of_query)?;
+            let chunks = Chunks::after(path, domain, &object, offset, wanted).await?;
             let unlisted = self.unlisted(listed, chunks.rows.iter());
             self.assign(unlisted.into_iter().collect()).await?;
             next = chunks.next;

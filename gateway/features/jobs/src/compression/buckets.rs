@@ -3,7 +3,6 @@
 use cairn_api::compression::BucketCompression;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
-use cairn_data::error;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
@@ -94,12 +93,7 @@ async fn id_of(service: &Service, name: &str) -> Result<Option<u64>, S3Error> {
         name: name.to_owned(),
         known_settings: None,
     };
-    let answer = service
-        .path
-        .metadata
-        .bucket(query)
-        .await
-        .map_err(error::of_query)?;
+    let answer = service.path.metadata.bucket(query).await?;
     Ok(answer.buckets.first().map(|bucket| bucket.id))
 }
 

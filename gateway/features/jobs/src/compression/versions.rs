@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_data::ReadError;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::compression::PlainChunks;
 use cairn_data::window::Task;
-use cairn_data::{ReadError, error};
 use cairn_model::{DomainId, limits};
 use cairn_objects::{S3Error, VersionId};
 use cairn_wire::metadata as wire;
@@ -129,28 +129,23 @@ impl DueVersion {
             which: Some(Which::Version(version.unwrap_or_default())),
             ..wire::FindVersion::default()
         };
-        let found = path
-            .metadata
-            .find_version(query)
-            .await
-            .map_err(error::of_query)?;
+        let found = path.metadata.find_version(query).await?;
         // What has replaced this version has a later change of its own.
         let object = found.object.filter(|object| object.version == self.version);
         let Some((bucket, object)) = found.bucket.zip(object) else {
             return Ok(());
         };
-        let view = path.views.get().await.map_err(error::of_query)?;
+        let view = path.views.get().await?;
         // A chunk can occur more than once in a version.
         let mut chunks = BTreeMap::new();
         let mut next = Some(offset);
         while let Some(from) = next
             && from - offset < length
         {
-            let page = PlainChunks::after(path, DomainId(bucket.domain), &object, from).await;
-            let page = page.map_err(error::of_query)?;
+            let page = PlainChunks::after(path, DomainId(bucket.domain), &object, from).await?;
             for stored in &page.rows {
                 let row =
-                    ChunkRow::read(stored).ok_or_else(|| error::of_read(ReadError::Unavailable))?;
+                    ChunkRow::read(stored).ok_or_else(|| S3Error::from(ReadError::Unavailable))?;
                 let class = view.pools.leading_class(stored);
                 chunks.insert(stored.sha256.clone(), DueChunk::new(&view, row, class));
             }
@@ -176,8 +171,7 @@ impl DueVersion {
         match failure {
             None => outcome.next = next,
             Some(RewriteError::Changed) => {
-                let newer = path.views.newer_than(Some(&view)).await;
-                newer.map_err(error::of_query)?;
+                path.views.newer_than(Some(&view)).await?;
                 outcome.next = Some(offset);
             }
             Some(error @ (RewriteError::Lost | RewriteError::Failed(_))) => {
@@ -192,7 +186,7 @@ impl DueVersion {
             bucket: self.bucket_name.clone(),
             key: String::from_utf8_lossy(&self.key).into_owned(),
             version_id: Some(VersionId::of_row(self.is_versioned, &self.version).to_string()),
-            error: error::of_read(ReadError::Unavailable),
+            error: S3Error::from(ReadError::Unavailable),
         }
     }
 }

@@ -5,7 +5,6 @@
 //! finds it.
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::settings::{Format, Inventory, InventoryConfiguration, Replication};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp};
@@ -247,8 +246,9 @@ impl Report {
         let mut rows = 0;
         let mut scan = self.scan(target);
         while rows < ROWS && file.len() < LENGTH && !self.is_listed {
-            let page = scan.next_page(target.service, limits::LIST_KEYS_MAX).await;
-            let page = page.map_err(error::of_query)?;
+            let page = scan
+                .next_page(target.service, limits::LIST_KEYS_MAX)
+                .await?;
             let mut seen = match &self.place {
                 Some(place) if place.is_seen => place.key.clone(),
                 _ => String::new(),

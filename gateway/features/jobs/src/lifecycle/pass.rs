@@ -58,7 +58,7 @@ impl<'w> Walk<'w> {
         Ok(Self {
             work,
             heard: work.service.heard_buckets(&buckets).await?,
-            view: view.map_err(error::of_query)?,
+            view: view?,
             buckets: Some(buckets),
             tally: Tally::default(),
         })
@@ -166,8 +166,7 @@ impl<'w> Walk<'w> {
                 from: place.next.as_ref().map(Row::to_query),
                 rows: ROWS,
             };
-            let page = self.work.service.path.metadata.due(query).await;
-            let page = page.map_err(error::of_query)?;
+            let page = self.work.service.path.metadata.due(query).await?;
             let found = u64::try_from(page.versions.len()).unwrap_or(u64::MAX);
             self.tally.skipped += page.rows.saturating_sub(found);
             if !self.carry_out(ruled, &page.versions).await? {
@@ -225,7 +224,7 @@ impl<'w> Walk<'w> {
                         "The clock has jumped. Lifecycle rules wait: see `cairn admin clock show`.";
                     return Err(S3Error::because(Code::ServiceUnavailable, why));
                 }
-                Err(other) => return Err(error::of_commit(other)),
+                Err(other) => return Err(other.into()),
             };
             for ((length, item), outcome) in lengths.into_iter().zip(items).zip(&reply.deleted) {
                 self.count(ruled.bucket, length, &item, outcome);
@@ -297,8 +296,7 @@ impl<'w> Walk<'w> {
                 limit: limits::LIST_KEYS_MAX,
                 ..wire::ListUploads::default()
             };
-            let page = self.work.service.path.metadata.uploads(query).await;
-            let page = page.map_err(error::of_query)?;
+            let page = self.work.service.path.metadata.uploads(query).await?;
             for upload in &page.uploads {
                 self.upload(ruled, upload).await?;
             }
@@ -335,7 +333,7 @@ impl<'w> Walk<'w> {
                 refusal: Refusal::NoSuchUpload | Refusal::NoSuchBucket,
                 ..
             }) => self.tally.skipped += 1,
-            Err(other) => return Err(error::of_commit(other)),
+            Err(other) => return Err(other.into()),
         }
         Ok(())
     }
@@ -350,8 +348,7 @@ pub(super) async fn configured(
         kind: Kind::Lifecycle.number(),
         after,
     };
-    let answer = service.path.metadata.configured(query).await;
-    answer.map_err(error::of_query)
+    Ok(service.path.metadata.configured(query).await?)
 }
 
 /// Returns what happens to a version. `is_kept` tells whether the bucket keeps versions that are deleted.

@@ -5,7 +5,6 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_identity::tuning::CACHED_ROWS;
 use cairn_model::limits;
 use cairn_objects::settings::ObjectEvent;
@@ -90,8 +89,9 @@ pub(super) async fn notices_after(
     is_target: &(dyn Fn(&str) -> bool + Send + Sync),
 ) -> Result<NoticePage, S3Error> {
     let mut reader = ChangeReader::of_all(position.clone());
-    let answer = reader.next_page(service, limits::CHANGES_PER_ANSWER).await;
-    let answer = answer.map_err(error::of_query)?;
+    let answer = reader
+        .next_page(service, limits::CHANGES_PER_ANSWER)
+        .await?;
     refresh(service, &answer.changes, known).await?;
     let mut page = NoticePage {
         notices: Vec::new(),
@@ -130,8 +130,7 @@ async fn refresh(
             name: name.to_owned(),
             known_settings: None,
         };
-        let answer = service.path.metadata.bucket(query).await;
-        let found = answer.map_err(error::of_query)?.buckets.pop();
+        let found = service.path.metadata.bucket(query).await?.buckets.pop();
         // Another bucket can have the name by now.
         let Some(bucket) = found.filter(|bucket| bucket.id == id) else {
             continue;

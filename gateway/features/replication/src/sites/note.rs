@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_digest::Sha256;
 use cairn_model::RowVersion;
 use cairn_objects::S3Error;
@@ -92,8 +91,8 @@ impl Replicator {
         let progress = service
             .path
             .metadata
-            .site_progress(wire::GetSiteProgress {});
-        let progress = progress.await.map_err(error::of_query)?;
+            .site_progress(wire::GetSiteProgress {})
+            .await?;
         if progress.peers.is_empty() {
             return Ok(false);
         }

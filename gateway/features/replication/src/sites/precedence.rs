@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_objects::S3Error;
 use cairn_service::Service;
 use cairn_service::heard_sites::replication_document;
@@ -75,8 +74,8 @@ impl SitePrecedence {
         let progress = service
             .path
             .metadata
-            .site_progress(wire::GetSiteProgress {});
-        let progress = progress.await.map_err(error::of_query)?;
+            .site_progress(wire::GetSiteProgress {})
+            .await?;
         let mut before = std::mem::take(&mut self.earlier);
         for peer in &progress.peers {
             if peer.member > progress.member || service.is_site_away(peer.member).await? {

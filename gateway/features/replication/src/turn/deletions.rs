@@ -5,7 +5,6 @@
 //! position, so the marker is then listed among the failures as waiting, and is released from there.
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_objects::S3Error;
 use cairn_service::replication::is_waiting_deletion;
@@ -168,7 +167,7 @@ impl DestinationTurn<'_> {
             ..wire::ListReplicas::default()
         });
         // If the page ends before the version, the key has newer failures, which are checked too.
-        let page = page.await.map_err(error::of_query)?.replicas;
+        let page = page.await?.replicas;
         let mut uncopied = page.iter().take_while(|row| row.target_version.is_empty());
         let Some(failed) = uncopied.find(|row| row.version == version).and_then(unsent) else {
             return Ok(None);
@@ -180,7 +179,7 @@ impl DestinationTurn<'_> {
             which: Some(Which::Version(version.clone())),
             ..wire::FindVersion::default()
         });
-        let source = source.await.map_err(error::of_query)?.object;
+        let source = source.await?.object;
         let is_write = source.is_some_and(|source| !source.delete_marker);
         Ok(is_write.then_some(failed))
     }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_objects::settings::{Candidate, Replication};
@@ -118,7 +117,7 @@ impl DestinationTurn<'_> {
         }
         let keys = walk.list_keys(service, pass).await;
         let rules = self.link.rules();
-        for key in keys.map_err(error::of_query)? {
+        for key in keys? {
             match rules.rule_for_key(&self.link.row.arn, &key) {
                 Some(_) if walk.has_work(&key, pass) => self.window.walk(&key),
                 Some(_) | None => walk.finish(&key, pass),

@@ -6,7 +6,6 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::documents::peer_document;
-use cairn_data::error;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::{GetRound, GetSites, ListQueues, QueueName, SharedMember, SitesAnswer};
 use cairn_world::lock;
@@ -156,7 +155,7 @@ impl Identities {
             return Ok(false);
         }
         let sites = self.metadata.sites(GetSites {}).await;
-        let sites = sites.map_err(error::of_query)?;
+        let sites = sites.map_err(S3Error::from)?;
         let peers: Vec<u32> = peers_of(&sites).map(|site| site.member).collect();
         pending.retain(|mark| is_abandoned(mark, &peers, self.clock.wall()));
         let abandoned = pending
@@ -188,7 +187,7 @@ impl Identities {
         promoted: Vec<Promoted>,
     ) -> Result<Confirmation, IamError> {
         let sites = self.metadata.sites(GetSites {}).await;
-        let sites = sites.map_err(error::of_query)?;
+        let sites = sites.map_err(S3Error::from)?;
         let own = sites.progress.as_ref().map(|progress| progress.member);
         let Some(own) = own.filter(|_| peers_of(&sites).next().is_some()) else {
             return Ok(Confirmation {
@@ -314,8 +313,7 @@ impl Identities {
             member,
             ..ListQueues::default()
         };
-        let answer = self.metadata.queues(query).await;
-        let Some(inbox) = answer.map_err(error::of_query)?.inbox else {
+        let Some(inbox) = self.metadata.queues(query).await?.inbox else {
             return Ok(None);
         };
         let name = QueueName {
@@ -327,7 +325,7 @@ impl Identities {
             queue: Some(name),
             ..GetRound::default()
         };
-        let answer = self.metadata.round(query).await.map_err(error::of_query)?;
+        let answer = self.metadata.round(query).await?;
         Ok(answer.queue.map(|queue| queue.complete_ms))
     }
 }

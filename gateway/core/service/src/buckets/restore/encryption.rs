@@ -5,7 +5,6 @@
 //! use another KMS key.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_data::layout::crc64nvme;
 use cairn_model::kms_key::DEFAULT_KEY;
 use cairn_objects::encryption::{EncryptionContext, KmsRequest, RequestedEncryption};
@@ -156,7 +155,7 @@ impl Service {
             ..Default::default()
         };
         let listed = self.path.metadata.versions(query).await;
-        let mut versions = listed.map_err(error::of_query)?.versions.into_iter();
+        let mut versions = listed?.versions.into_iter();
         let Some(latest) = versions.find(|one| one.key == key.as_str() && !one.delete_marker)
         else {
             return Ok(None);

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cairn_data::error;
 use cairn_digest::Md5;
 use cairn_model::{RowVersion, limits};
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
@@ -93,7 +92,7 @@ impl Service {
         time: Timestamp,
         history: &mut History,
     ) -> Result<bool, S3Error> {
-        let day = self.path.views.get().await.map_err(error::of_query)?.day;
+        let day = self.path.views.get().await?.day;
         let mut looked_up = 0;
         for _ in 0..tuning::HISTORY_PAGES_PER_CALL {
             if history.is_settled() {
@@ -106,8 +105,7 @@ impl Service {
                 limit: limits::CHANGES_PER_ANSWER,
                 since_ms: time.millis(),
             };
-            let page = self.path.metadata.changes(query).await;
-            let mut page = page.map_err(error::of_query)?;
+            let mut page = self.path.metadata.changes(query).await?;
             page.changes.retain(|change| {
                 change.key.starts_with(prefix.as_bytes())
                     && may_matter(change, time.millis(), day.millis())

@@ -255,8 +255,7 @@ impl Service {
             bare: false,
             which,
         };
-        let answer = self.path.metadata.find_version(query).await;
-        let answer = answer.map_err(error::of_query)?;
+        let answer = self.path.metadata.find_version(query).await?;
         check_time(access.bucket(), answer.earliest_ms)?;
         Ok(answer.object.map(|object| *object))
     }
@@ -391,12 +390,9 @@ impl Service {
                 which,
             })
         };
-        let then = find(Some(Which::Version(older.clone())))
-            .await
-            .map_err(error::of_query)?;
+        let then = find(Some(Which::Version(older.clone()))).await?;
         let now = find(None)
-            .await
-            .map_err(error::of_query)?
+            .await?
             .object
             .filter(|now| now.version == current);
         let (Some(bucket), Some(then), Some(now)) = (then.bucket, then.object, now) else {
@@ -444,7 +440,7 @@ fn refusal(outcome: Result<wire::Reply, CommitError>) -> Result<Refusal, S3Error
         }
         // A detail, such as whose quota is exceeded, belongs into the message.
         Err(CommitError::Refused { refusal, detail }) if detail.is_empty() => Ok(refusal),
-        Err(failed) => Err(error::of_commit(failed)),
+        Err(failed) => Err(failed.into()),
     }
 }
 
