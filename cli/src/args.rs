@@ -45,13 +45,13 @@ use std::time::Duration;
 use cairn_gateway::tls::TlsVersion;
 use cairn_gateway::{AddressRange, Collector, Settings, VaultNamespace, VaultSettings};
 use cairn_membership::settings::{JoinSettings, TokenRequest, TokenSource};
-use cairn_model::{Coding, typed};
+use cairn_model::{Coding, DomainLevel, typed};
+use cairn_node::certificate::CertificateSource;
 use cairn_node::settings::{
-    CertificateSource, ConsoleAddress, FoundingSettings, GatewaySettings, ServeSettings,
-    ServerSettings, StorageNodeSettings, TraceSettings,
+    ConsoleAddress, FoundingSettings, GatewaySettings, ServeSettings, ServerSettings,
+    StorageNodeSettings, TraceSettings,
 };
 use cairn_objects::digest::EtagKind;
-use cairn_placement::DomainLevel;
 use cairn_rpc::quic::TcpPort;
 use clap::{ArgAction, Parser, Subcommand};
 use clap_complete::Shell;

@@ -11,10 +11,10 @@ use std::sync::Mutex;
 use cairn_dirs::credentials::{self, Credentials, Origin};
 use cairn_dirs::endpoint;
 use cairn_host::files;
-use cairn_model::Coding;
+use cairn_model::{Coding, DomainLevel};
 use cairn_node::certificate::Certificate;
 use cairn_node::{ConsoleState, Notice};
-use cairn_placement::{DomainLevel, Survival, founding};
+use cairn_placement::{Survival, founding};
 use cairn_world::lock;
 
 use crate::{console, systemd};

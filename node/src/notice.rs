@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use cairn_declarations::bootstrap::Bootstrap;
 use cairn_dirs::credentials::{Credentials, Origin};
-use cairn_model::{Coding, DiskId, NodeId};
-use cairn_placement::{DomainLevel, Survival};
+use cairn_model::{Coding, DiskId, DomainLevel, NodeId};
+use cairn_placement::Survival;
 
 use crate::certificate::Certificate;
 

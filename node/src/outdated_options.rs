@@ -2,8 +2,7 @@
 //! gets hardware that would make it less safe.
 
 use cairn_membership::{REFRESH_EVERY, startup_calls};
-use cairn_model::Coding;
-use cairn_placement::DomainLevel;
+use cairn_model::{Coding, DomainLevel};
 use cairn_rpc::MetadataService;
 use cairn_wire::metadata::{ClusterAnswer, StorageClass};
 use cairn_world::Clock;

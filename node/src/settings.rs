@@ -14,12 +14,12 @@ use cairn_gateway::tls::TlsVersion;
 use cairn_gateway::{Collector, ConsoleSettings, Settings as S3Settings, StoreReset};
 use cairn_host::Fatal;
 use cairn_membership::settings::{JoinSettings, PeerSettings, TokenRequest};
-use cairn_model::Coding;
 use cairn_model::capacity::Preset;
-use cairn_placement::DomainLevel;
+use cairn_model::{Coding, DomainLevel};
 use cairn_rpc::quic::TcpPort;
 
 use crate::Notify;
+use crate::certificate::CertificateSource;
 use crate::takeover::Takeover;
 
 pub use cairn_wire::metadata::BuildName;
@@ -104,22 +104,6 @@ impl ServeSettings {
             None => Ok(()),
         }
     }
-}
-
-/// Where the certificate of the S3 port comes from.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CertificateSource {
-    /// There is none: the port serves plain HTTP.
-    None,
-    /// Two PEM files of the operator, which are read again at SIGHUP.
-    Files {
-        /// The certificate, followed by its chain.
-        certificate: PathBuf,
-        /// The private key.
-        key: PathBuf,
-    },
-    /// A self-signed certificate, made at the first start and kept in the first data directory.
-    SelfSigned,
 }
 
 /// The settings of a server: a whole store in one process.

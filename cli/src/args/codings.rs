@@ -1,7 +1,6 @@
 //! Arguments of `cairn admin coding`.
 
-use cairn_model::Coding;
-use cairn_placement::DomainLevel;
+use cairn_model::{Coding, DomainLevel};
 use clap::{Parser, Subcommand};
 
 use super::{WaitArgs, parse};

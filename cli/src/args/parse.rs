@@ -8,9 +8,8 @@ use std::time::Duration;
 use cairn_dirs::budget::MEMORY_MIN;
 use cairn_gateway::{AddressRange, NotificationTarget};
 use cairn_membership::settings::TokenRequest;
-use cairn_model::{Coding, typed};
+use cairn_model::{Coding, DomainLevel, typed};
 use cairn_objects::digest::EtagKind;
-use cairn_placement::DomainLevel;
 use cairn_rpc::quic::{Role, Roles, TcpPort};
 
 use super::jobs::Location;

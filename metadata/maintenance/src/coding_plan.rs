@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_model::{Coding, DiskId, limits};
+use cairn_model::{Coding, DiskId, DomainLevel, limits};
 use cairn_placement::capacity::{DiskSpace, DiskUse, StoreCapacity, TableShape};
-use cairn_placement::{Candidate, DomainLevel, ShardSpread, amounts, first_table};
+use cairn_placement::{Candidate, ShardSpread, amounts, first_table};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use cairn_wire::metadata::{ClusterAnswer, CodingPlan, DiskKind, PlanCoding, PoolRule, SetCoding};
 use cairn_wire::pools::{PoolCoding, STANDARD};

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::{Coding, DiskId, NodeId, limits};
+use cairn_model::{Coding, DiskId, DomainLevel, NodeId, limits};
 use cairn_placement::{
-    Candidate, DomainLevel, PartitionRow, PartitionTable, PlacementError, PoolTables, ShardSpread,
-    Slot, first_table, founding,
+    Candidate, PartitionRow, PartitionTable, PlacementError, PoolTables, ShardSpread, Slot,
+    first_table, founding,
 };
 use cairn_wire::metadata::{self as wire, ClusterAnswer, Disk, PlaceTable, PoolRule};
 

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_model::DiskId;
+use cairn_model::{DiskId, DomainLevel};
 use cairn_placement::survival::MOVES_AWAIT_UPLOADS;
-use cairn_placement::{DomainLevel, LossRule, Move, PlacementError};
+use cairn_placement::{LossRule, Move, PlacementError};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Pool, Protection, Remedy, RepairAnswer};
 

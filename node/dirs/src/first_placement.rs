@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cairn_host::Fatal;
 use cairn_metadata::planner::placement::DiskWeights;
-use cairn_model::{Coding, DiskId, NodeId, limits};
-use cairn_placement::{Candidate, DomainLevel, first_table};
+use cairn_model::{Coding, DiskId, DomainLevel, NodeId, limits};
+use cairn_placement::{Candidate, first_table};
 use cairn_wire::metadata::{Disk, InitCluster, StorageClass};
 
 use crate::identity::Directories;

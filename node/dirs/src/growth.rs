@@ -14,8 +14,8 @@ use std::sync::Arc;
 use cairn_host::{Fatal, files};
 use cairn_metadata::mirror::ReadOnlyCopies;
 use cairn_metadata::raft::{RaftSettings, stored_standard_class};
-use cairn_model::Coding;
-use cairn_placement::{DomainLevel, ShardSpread, advice};
+use cairn_model::{Coding, DomainLevel};
+use cairn_placement::{ShardSpread, advice};
 use cairn_wire::metadata::{Disk as DiskRow, StorageClass};
 use cairn_world::Disk;
 
@@ -241,7 +241,7 @@ fn stored_scheme(survey: &Survey) -> Option<Scheme> {
 
 #[cfg(test)]
 mod tests {
-    use cairn_placement::DomainLevel::{Disk, Node};
+    use cairn_model::DomainLevel::{Disk, Node};
 
     use super::*;
 

@@ -1,8 +1,8 @@
 //! Proposes a coding for the disks that a store has.
 
-use cairn_model::Coding;
+use cairn_model::{Coding, DomainLevel};
 
-use crate::topology::{DomainLevel, ShardSpread};
+use crate::topology::ShardSpread;
 
 /// The usual coding for so many failure domains with one shard in each.
 #[must_use]

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use cairn_model::Coding;
+use cairn_model::{Coding, DomainLevel};
 
-use crate::topology::{Candidate, DomainLevel, ShardSpread};
+use crate::topology::{Candidate, ShardSpread};
 
 impl ShardSpread {
     /// The most shards that one failure domain may have, because a chunk must survive the loss of the domain.

@@ -34,5 +34,5 @@ pub use plan::{Move, MoveReason, PlacementError, first_table, plan_moves};
 pub use pool_tables::PoolTables;
 pub use survival::Survival;
 pub use table::{PartitionRow, PartitionTable, Slot, TableError};
-pub use topology::{Candidate, DomainLevel, ShardSpread};
+pub use topology::{Candidate, ShardSpread};
 pub use writable::{ShardState, Writable, draw_by, draws_by, writable};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use cairn_model::{DiskId, limits};
+use cairn_model::{DiskId, DomainLevel, limits};
 
 use crate::planned_table::{PlannedRow, PlannedSlot, PlannedTable};
 use crate::table::{PartitionRow, PartitionTable, Slot};
-use crate::topology::{Candidate, DomainLevel, Place, ShardSpread, Topology};
+use crate::topology::{Candidate, Place, ShardSpread, Topology};
 
 /// The reasons why a plan is impossible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

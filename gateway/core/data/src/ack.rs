@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_model::planted::{Bug, planted};
-use cairn_model::{DiskId, Incarnation};
-use cairn_placement::{DomainLevel, PartitionRow, ShardState, Writable};
+use cairn_model::{DiskId, DomainLevel, Incarnation};
+use cairn_placement::{PartitionRow, ShardState, Writable};
 use cairn_wire::metadata as wire;
 use cairn_wire::pools::PoolCoding;
 

@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::incarnation::partition_number;
-use cairn_model::{Coding, DiskId};
-use cairn_placement::{Candidate, DomainLevel, PartitionRow, PartitionTable, ShardSpread, Slot};
+use cairn_model::{Coding, DiskId, DomainLevel};
+use cairn_placement::{Candidate, PartitionRow, PartitionTable, ShardSpread, Slot};
 use cairn_wire::metadata::{ClusterAnswer, DiskKind, PlaceTable, PoolRule};
 use cairn_wire::pools::PoolCoding;
 

@@ -249,7 +249,7 @@ mod tests {
         }
         let view = Arc::new(View::read(cluster).unwrap());
         writer.rule.view = view;
-        writer.rule.placement.spread.level = cairn_placement::DomainLevel::Node;
+        writer.rule.placement.spread.level = cairn_model::DomainLevel::Node;
         writer.rule.placement.spread.per_domain = 2;
         writer
     }
