@@ -14,10 +14,11 @@ use cairn_archive::Archive;
 use cairn_dirs::master_key;
 use cairn_keys::MasterKey;
 
+use crate::Fatal;
 use crate::args::backup::fatal;
 use crate::args::{BackupCommand, OpenTargetArgs, ReadBackupsArgs};
 use crate::console::{self, counted};
-use crate::{Fatal, block_on};
+use crate::runtime::block_on;
 
 pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
     command.format().select();

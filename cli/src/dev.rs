@@ -58,7 +58,7 @@ pub(crate) fn server(arguments: DevServerArgs) -> Result<(), Fatal> {
     minio::add_identity(&mut settings.serve, ldap)?;
     crate::directories::check(&settings.dirs)?;
     let mut temporary = None;
-    crate::block_on(development::run(settings, &mut temporary, console::flush))
+    crate::runtime::block_on(development::run(settings, &mut temporary, console::flush))
 }
 
 /// Deletes everything in a development server, and waits until the server is ready again.

@@ -9,6 +9,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cairn_api::status::NOT_READY;
 use cairn_dirs::endpoint;
 use cairn_host::text;
 use cairn_model::NodeId;
@@ -35,7 +36,7 @@ struct HealthReport {
 pub(crate) fn run(args: &HealthArgs) -> Result<(), Fatal> {
     args.format.select();
     let outcome = match &args.node {
-        Some(first) => crate::block_on(async { beat(first).await.map(print_healthy) }),
+        Some(first) => crate::runtime::block_on(async { beat(first).await.map(print_healthy) }),
         None => ask(args).map(print_healthy),
     };
     if let Err(error) = &outcome {
@@ -105,7 +106,7 @@ fn ask(args: &HealthArgs) -> Result<String, Fatal> {
     match response.status().as_u16() {
         200 => Ok(answer.trim_end().to_owned()),
         // The server runs, so advice to start it would mislead.
-        503 if answer.starts_with("not ready") => Err(Fatal::new(
+        503 if answer.starts_with(NOT_READY) => Err(Fatal::new(
             &endpoint.url,
             format_args!("503 {}", answer.trim_end()),
         )),

@@ -33,6 +33,7 @@ mod profile;
 mod reference;
 mod repeated_lines;
 mod restore;
+mod runtime;
 mod service_links;
 mod status;
 mod systemd;
@@ -42,12 +43,12 @@ mod verify;
 mod version;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use args::{Command, DevCommand};
 use cairn_host::Fatal;
 use cairn_node::settings::StorageNodeSettings;
 use cairn_node::{from_minio, gateway, server, storage_node, witness};
+use runtime::block_on;
 
 fn main() -> ExitCode {
     let args = command_line::read();
@@ -170,24 +171,6 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
     }
     dev::follow_parent()?;
     command.install_proxy()
-}
-
-/// How long the end of a process waits for calls of the operating system that block.
-const BLOCKED_MAX: Duration = Duration::from_secs(5);
-
-/// Runs a process on a runtime with one thread for each processor.
-fn block_on<T>(process: impl Future<Output = Result<T, Fatal>>) -> Result<T, Fatal> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("cairn")
-        // Otherwise the few blocking calls of an idle process would keep their threads for most of the time.
-        .thread_keep_alive(Duration::from_secs(3))
-        .build()
-        .map_err(|error| Fatal::new("runtime", error))?;
-    let outcome = runtime.block_on(process);
-    // Dropping the runtime would wait without limit for a file or a pipe that takes no more data.
-    runtime.shutdown_timeout(BLOCKED_MAX);
-    outcome
 }
 
 /// Returns the filter of a command for which `CAIRN_LOG` is not set.

@@ -104,7 +104,7 @@ fn restore_metadata(args: &RestoreArgs) -> Result<Outcome, Fatal> {
     } else {
         Clock::MustBeRight
     };
-    crate::block_on(restore::refuse_beside_majority(dir))?;
+    crate::runtime::block_on(restore::refuse_beside_majority(dir))?;
     let (generation, key) = (args.generation, key.as_ref());
     let mut data = None;
     let (end, absent_disks, salvage_lost_changes) = match &args.backup {

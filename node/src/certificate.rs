@@ -19,13 +19,27 @@ use cairn_host::{Fatal, files, text};
 use cairn_world::Clock;
 use zeroize::Zeroizing;
 
-use crate::settings::{CertificateSource, ServeSettings};
-
 /// The comment line before a self-signed certificate starts with this text, and the names follow.
 const NAMES: &str = "Cairn self-signed for: ";
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 /// The start prints these addresses, and on the same machine they lead to the server.
 const UNSPECIFIED: [&str; 2] = ["0.0.0.0", "::"];
+
+/// Where the certificate of the S3 port comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CertificateSource {
+    /// There is none: the port serves plain HTTP.
+    None,
+    /// Two PEM files of the operator, which are read again at SIGHUP.
+    Files {
+        /// The certificate, followed by its chain.
+        certificate: PathBuf,
+        /// The private key.
+        key: PathBuf,
+    },
+    /// A self-signed certificate, made at the first start and kept in the first data directory.
+    SelfSigned,
+}
 
 /// A certificate and the files that it was read from.
 #[derive(Clone, Debug)]
@@ -64,20 +78,20 @@ impl PemFiles {
     }
 }
 
-/// Reads the certificate that the settings name; `None` means plain HTTP. A self-signed certificate is kept in all of
+/// Reads the certificate that `source` names; `None` means plain HTTP. A self-signed certificate is kept in all of
 /// `dirs`, and names this machine and `address`, where the server listens.
 pub(crate) fn asked(
-    settings: &ServeSettings,
+    source: &CertificateSource,
+    gateway: &cairn_gateway::Settings,
     address: SocketAddr,
     dirs: &[PathBuf],
     clock: &dyn Clock,
 ) -> Result<Option<Certificate>, Fatal> {
-    match &settings.certificate {
+    match source {
         CertificateSource::Files { certificate, key } => {
             Certificate::read(certificate, key).map(Some)
         }
         CertificateSource::SelfSigned => {
-            let gateway = &settings.gateway;
             let domains = gateway.domains.iter().chain(&gateway.website_domains);
             let names = Names::new(address, domains, machine::names());
             Certificate::self_signed_in_all(dirs, &names, clock.wall()).map(Some)

@@ -12,9 +12,9 @@ use cairn_world::real::RealClock;
 use tokio::net::TcpListener;
 
 use crate::audit_file::AuditFile;
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, CertificateSource};
 use crate::console_port::ConsolePort;
-use crate::settings::{CertificateSource, ServeSettings};
+use crate::settings::ServeSettings;
 use crate::signals::Signals;
 
 /// A port that is bound and does not answer requests yet.

@@ -40,7 +40,7 @@ pub(super) fn restore(
         clock,
     };
     let output = TerminalOutput::of_changes(&OutputArgs::default());
-    let restored = crate::block_on(Box::pin(in_place::restore(&settings, &output)));
+    let restored = crate::runtime::block_on(Box::pin(in_place::restore(&settings, &output)));
     output.clear_status();
     // The text can contain the words of another store.
     restored.map_err(|error| Fatal::new("restore", printable(&error.to_string())))

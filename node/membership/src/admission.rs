@@ -2,9 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_digest::Sha256;
 use cairn_dirs::growth::{Scheme, SchemeChoice, disks_by_node};
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
@@ -19,6 +17,7 @@ use cairn_wire::metadata::{MembersAnswer, Node, Refusal, RegisterNode};
 use super::peers::{Peers, members_of};
 use super::{Inviter, returning};
 use crate::startup_calls;
+use crate::tokens::digest;
 
 const OTHER_MASTER_KEY: &str = "this is not the master key of the cluster. Give --master-key-file or CAIRN_MASTER_KEY the key of the other members, or leave the key out if they are started without one";
 
@@ -37,11 +36,6 @@ pub struct VoterAdmission {
     pub inviter: Option<Inviter>,
     /// What the operator has told this process about the scheme.
     pub choice: SchemeChoice,
-}
-
-/// The digest under which the cluster stores a join token.
-pub fn digest(secret: &[u8]) -> Bytes {
-    Bytes::copy_from_slice(&Sha256::of(secret))
 }
 
 fn refused(reason: impl std::fmt::Display) -> NotAdmitted {

@@ -60,7 +60,7 @@ use cluster_clock::ClusterClock;
 use links::Links;
 
 pub use addresses::Locator;
-pub use admission::{VoterAdmission, digest};
+pub use admission::VoterAdmission;
 pub use clients::{DiskClients, LateDiskClients};
 pub use floor_gate::FloorGate;
 pub use invitation::Inviter;

@@ -30,8 +30,9 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use zeroize::Zeroizing;
 
-use super::{Member, clones, digest, joining};
+use super::{Member, clones, joining};
 use crate::startup_calls;
+use crate::tokens::digest;
 
 /// The pause between two questions to the voters that refuse calls or are offline.
 const ASK_EVERY: Duration = Duration::from_secs(2);

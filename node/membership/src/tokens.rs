@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use bytes::Bytes;
+use cairn_digest::Sha256;
 use cairn_dirs::identity::node_dir::NodeDir;
 use cairn_host::{Fatal, files};
 use cairn_rpc::MetadataService;
@@ -13,10 +15,15 @@ use cairn_world::Entropy;
 use zeroize::Zeroizing;
 
 use crate::settings::TokenRequest;
-use crate::{digest, startup_calls};
+use crate::startup_calls;
 
 /// Lifetime of the join tokens that a founder writes.
 pub const TOKEN_MS: u64 = 24 * 3_600_000;
+
+/// The digest under which the cluster stores a join token.
+pub fn digest(secret: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(&Sha256::of(secret))
+}
 
 /// Registers a join token.
 pub async fn put_token(

@@ -63,7 +63,9 @@ impl GatewayRole {
         world: &World,
     ) -> Result<(), Fatal> {
         let address = self.clients.port.address;
-        self.clients.certificate = certificate::asked(serve, address, dirs, world.clock.as_ref())?;
+        let (source, clock) = (&serve.certificate, world.clock.as_ref());
+        self.clients.certificate =
+            certificate::asked(source, &serve.gateway, address, dirs, clock)?;
         Ok(())
     }
 
