@@ -10,12 +10,9 @@
 //! A job can make lines faster than they are written, so it does wait, but only while writing works. A job that deletes
 //! objects must go on when the store is too full for its log.
 
-mod accesses;
-mod line;
-mod lines;
-mod pending;
-mod secrets;
-mod sent;
+pub(crate) mod accesses;
+pub(crate) mod line;
+pub(crate) mod secrets;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -29,13 +26,9 @@ use cairn_telemetry::{Counter, Registry, catalog};
 use cairn_world::{Clock, StepOutcome, lock};
 use tokio::sync::Notify;
 
-pub(crate) use self::lines::{Deletions, Lines};
-pub(crate) use self::pending::{Pending, follow};
-pub(crate) use self::secrets::SECRET_ENDINGS;
-
 use crate::tuning;
 
-const DAY_MS: u64 = 24 * 3_600_000;
+pub(crate) const DAY_MS: u64 = 24 * 3_600_000;
 /// The length of the waiting lines above which jobs wait.
 const JOBS_WAIT_ABOVE: usize = limits::ACCESS_LOGS_WAITING_MAX / 4;
 /// The length up to which jobs add lines that cannot be written now. The rest is reserved for requests.
@@ -43,7 +36,7 @@ const JOBS_DROP_ABOVE: usize = limits::ACCESS_LOGS_WAITING_MAX / 2;
 
 /// Where lines come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Source {
+pub(crate) enum Source {
     Request,
     Job,
 }
@@ -59,7 +52,7 @@ pub(crate) struct AccessLogs {
     /// Held while objects are written.
     writing: tokio::sync::Mutex<()>,
     /// The metric of lines that were lost.
-    dropped: Counter,
+    pub(crate) dropped: Counter,
 }
 
 #[derive(Default)]
@@ -126,7 +119,7 @@ impl AccessLogs {
     }
 
     /// Adds whole lines about requests of a day, given in days since 1970.
-    fn add(&self, logged: &LoggedBucket, day: u64, lines: &str, source: Source) {
+    pub(crate) fn add(&self, logged: &LoggedBucket, day: u64, lines: &str, source: Source) {
         let now = self.clock.monotonic();
         let mut waiting = self.waiting();
         let key = (logged.bucket().id, day);

@@ -25,8 +25,6 @@ use axum::routing::{any, get};
 use cairn_admin::{json_api, minio_admin};
 use cairn_data::origin::{self, Cause};
 use cairn_model::RowVersion;
-use cairn_requests::trail;
-use cairn_rpc::read_index::{self, RequestEffect};
 use cairn_rpc::trace;
 use cairn_s3::target::RESERVED_SEGMENTS;
 use cairn_s3::{Kind, S3Error, Target, Timestamp, error};
@@ -37,23 +35,21 @@ use http::header::{AUTHORIZATION, DATE, HeaderName, HeaderValue, SERVER, VARY};
 use http::{Method, Request, Response};
 use tower::ServiceExt;
 
-use crate::access_log::{self, Lines, Pending};
 use crate::audit::Audit;
-use crate::cors::{self, CrossOrigin};
+use crate::cors::CrossOrigin;
 use crate::gateway::Gateway;
 use crate::observers::ObservedRequest;
 use crate::request_log::{self, Asked};
 use crate::state::AppState;
 use crate::{
-    admin, backoff, cas, changes, control, health, pipeline, query_api, site_tunnel, traces,
-    website,
+    access_lines, admin, backoff, cas, changes, control, health, pipeline, query_api, site_tunnel,
+    traces, website,
 };
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
 /// The position of the last change that a request has made.
 const POSITION: HeaderName = HeaderName::from_static("x-cairn-position");
-const BUCKET_REGION: HeaderName = HeaderName::from_static("x-amz-bucket-region");
 
 /// With a query, the path belongs to a bucket, because only clients of S3 send one.
 const HEALTH: &str = "/health";
@@ -90,7 +86,7 @@ pub(crate) fn router(inner: Arc<AppState>) -> Router {
         .route("/v1/stream", get(changes::stream))
         .route(cairn_remote::site_tunnels::PATH, get(site_tunnel::open))
         .route("/cas/{*rest}", any(cas::answer))
-        .fallback(s3)
+        .fallback(pipeline::respond)
         .with_state(inner)
 }
 
@@ -194,7 +190,7 @@ fn route<'a>(
     match protocol {
         Protocol::S3 => match landing_page(inner, &request) {
             Some(page) => Box::pin(std::future::ready(page)),
-            None => Box::pin(s3(State(Arc::clone(inner)), request)),
+            None => Box::pin(pipeline::respond(State(Arc::clone(inner)), request)),
         },
         Protocol::S3Control => control::answer(inner, request),
         Protocol::MinioAdmin => Box::pin(admin::answer_minio(inner, request)),
@@ -209,7 +205,7 @@ fn route<'a>(
                 request.extensions_mut().insert(gateway.for_console());
             }
             let router = router.clone();
-            Box::pin(access_log::follow(inner, request, |request| {
+            Box::pin(access_lines::follow(inner, request, |request| {
                 router.oneshot(request).map(|response| match response {
                     Ok(response) => response,
                     Err(never) => match never {},
@@ -327,76 +323,4 @@ fn is_signed(request: &Request<Body>) -> bool {
     };
     authorization.is_some_and(|value| value.as_bytes().starts_with(b"AWS"))
         || query.split('&').any(is_of_signature)
-}
-
-/// Notes what the response and the log need of a request. If [`s3`] borrowed the request, its
-/// future would keep the memory of the request until the end.
-fn note(
-    inner: &AppState,
-    mut request: Request<Body>,
-) -> (Asked, Option<Arc<CrossOrigin>>, Request<Body>) {
-    let asked = Asked::of(&request);
-    let cross_origin = CrossOrigin::of(&request, &asked, &inner.hosts).map(Arc::new);
-    if let Some(cross_origin) = &cross_origin {
-        request.extensions_mut().insert(Arc::clone(cross_origin));
-    }
-    (asked, cross_origin, request)
-}
-
-/// Returns the region of the bucket of a refused request.
-fn region(inner: &AppState, asked: &Asked) -> String {
-    match cors::bucket(asked.host(), asked.path(), &inner.hosts) {
-        Some(bucket) => inner.service.region_if_known(&bucket),
-        None => inner.settings.region.clone(),
-    }
-}
-
-/// Handles an S3 request.
-pub(crate) async fn s3(
-    State(inner): State<Arc<AppState>>,
-    request: Request<Body>,
-) -> Response<Body> {
-    let begun = inner.clock.monotonic();
-    let (asked, cross_origin, request) = note(&inner, request);
-    let vary = cairn_s3::cors::vary(request.headers());
-    let mut lines = Lines::default();
-    let pending = Pending::of_s3(&inner, &asked, begun);
-    let effect = if request.method().is_safe() {
-        RequestEffect::Reads
-    } else {
-        RequestEffect::Writes
-    };
-    let (operation, outcome) =
-        read_index::of_request(effect, begun, pipeline::answer(&inner, request, &mut lines)).await;
-    let failure = outcome.as_ref().err().map(S3Error::code);
-    let mut response = match outcome {
-        Ok(response) => response,
-        Err(refused) => {
-            asked.refused(&inner.hosts, operation, &refused);
-            trail::s3_failure(&refused);
-            let context = error::Context {
-                request_id: &asked.id(),
-                host_id: Some(&inner.settings.name),
-            };
-            let mut response = error::respond(&refused, asked.method(), &context).map(Body::from);
-            // SDKs read the region from this header, even if their request was not signed.
-            if *asked.method() == Method::HEAD
-                && let Ok(region) = HeaderValue::from_str(&region(&inner, &asked))
-            {
-                let headers = response.headers_mut();
-                headers.entry(BUCKET_REGION).or_insert(region);
-            }
-            response
-        }
-    };
-    if let Some(cross_origin) = cross_origin {
-        let headers = response.headers_mut();
-        Box::pin(cross_origin.add_headers(&inner, headers)).await;
-    }
-    response.headers_mut().insert(VARY, vary);
-    let status = response.status();
-    let took = inner.clock.monotonic().saturating_sub(begun);
-    inner.metrics.answered(operation, status.as_u16(), took);
-    asked.answered(&inner.hosts, operation, status, took);
-    pending.answer_s3(lines, failure, response)
 }

@@ -7,7 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use tokio::task::JoinSet;
 
-use crate::{Gateway, health, loopback, tuning};
+use crate::{Gateway, health, loopback, metrics_watch, tuning};
 
 /// When a task may begin.
 #[derive(Clone, Copy)]
@@ -69,8 +69,8 @@ impl Gateway {
             BackgroundTask::new(Start::AtOnce, self.keep_audit_log()),
             BackgroundTask::new(Start::AtOnce, self.keep_vault()),
             BackgroundTask::new(Start::AtOnce, service.keep_encrypt_option()),
-            BackgroundTask::new(Start::AtOnce, self.watch_status()),
-            BackgroundTask::new(Start::AtOnce, self.watch_usage()),
+            BackgroundTask::new(Start::AtOnce, metrics_watch::watch_status(inner)),
+            BackgroundTask::new(Start::AtOnce, metrics_watch::watch_usage(inner)),
             BackgroundTask::new(Start::AtOnce, health::keep_checking(inner)),
             BackgroundTask::new(Start::AtOnce, health::watch_providers(inner)),
             BackgroundTask::new(Start::AtOnce, service.identities.keep_uses(board)),

@@ -42,9 +42,9 @@ use self::asked::Asked;
 use self::feed::Feed;
 pub(crate) use self::listening::listen;
 use self::permission::Permission;
-use crate::serve::WebSocketUpgrade;
 use crate::state::AppState;
 use crate::tuning;
+use crate::websocket::WebSocketUpgrade;
 
 /// `GET /v1/changes`
 pub(crate) async fn read(

@@ -5,17 +5,22 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::Bytes;
+use cairn_admin::{Console, OwnGateway, RequestHandler};
 use cairn_boxed::boxed;
 use cairn_model::capacity::Preset;
+use cairn_requests::trail::{self, SignIn};
 use cairn_rpc::sites::SiteNetwork;
+use cairn_service::cluster::ClusterControl;
 use cairn_telemetry::Registry;
 use cairn_world::Clock;
+use futures_util::future::BoxFuture;
 use http::{Request, Response};
 
 use crate::audit::Audit;
+use crate::observers::ObservedRequest;
 use crate::request_log::Asked;
 use crate::state::AppState;
-use crate::{app, grpc, host_aliases};
+use crate::{app, backoff, grpc, host_aliases};
 
 /// A gateway. Clones are cheap and share the same state.
 #[derive(Clone, Debug)]
@@ -92,5 +97,44 @@ impl Gateway {
     #[must_use]
     pub fn tasks(&self) -> &cairn_world::TaskBoard {
         &self.inner.service.tasks
+    }
+
+    /// The operator's commands for the members, for use by the process itself.
+    #[must_use]
+    pub fn cluster(&self) -> ClusterControl<'_> {
+        self.inner.service.cluster()
+    }
+
+    /// Answers a request to the console. Of these, only sign-ins have a line of their own in the audit log and the trace.
+    pub(crate) async fn answer_console(
+        &self,
+        console: &Console,
+        request: Request<Body>,
+    ) -> Response<Body> {
+        let own = self.for_console();
+        let mut response = if console.is_sign_in(&request) {
+            let audit = self.inner.audit.get();
+            let observed = ObservedRequest::new(&self.inner, audit, None, "console", &request);
+            let answered = async {
+                trail::sign_in(SignIn::Attempted);
+                console.respond(&own, request).await
+            };
+            observed.follow(answered).await
+        } else {
+            console.respond(&own, request).await
+        };
+        backoff::add_retry_after(&mut response, self.inner.ids.draw());
+        response
+    }
+
+    /// Returns this gateway as its console reaches it.
+    pub(crate) fn for_console(&self) -> OwnGateway {
+        OwnGateway::new(Arc::clone(&self.inner.admin), Arc::new(self.clone()))
+    }
+}
+
+impl RequestHandler for Gateway {
+    fn handle(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+        Box::pin(self.respond(request))
     }
 }

@@ -15,6 +15,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use cairn_api::states::HealthState;
+use cairn_api::status::NOT_READY;
 use cairn_data::ack::AckRule;
 use cairn_model::{DiskId, limits};
 use cairn_placement::Writable;
@@ -122,24 +123,6 @@ impl Gateway {
 }
 
 impl AppState {
-    /// The faults of this process, which are known without the metadata.
-    pub(crate) fn own_health(&self) -> Option<wire::NodeHealth> {
-        let faults = self.service.health.get()?.faults().into_iter();
-        Some(wire::NodeHealth {
-            node: self.node?.0,
-            silent_ms: 0,
-            health: Some(wire::Health {
-                faults: faults.map(cairn_rpc::health::message).collect(),
-                process: self.own_usage(),
-                ..wire::Health::default()
-            }),
-        })
-    }
-
-    fn own_usage(&self) -> Option<wire::ProcessUsage> {
-        cairn_rpc::health::process_usage(self.service.health.get()?)
-    }
-
     fn publish(&self, fitness: Fitness) {
         if let Some(board) = self.service.health.get() {
             board.set_fitness(fitness);
@@ -160,7 +143,7 @@ fn respond(verdict: Verdict) -> Response<Body> {
         Ok(()) => text(StatusCode::OK, "ready\n"),
         Err(why) => text(
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("not ready: {why}\n"),
+            format!("{NOT_READY}: {why}\n"),
         ),
     }
 }
@@ -472,7 +455,8 @@ pub(crate) async fn metrics(
         );
     };
     inner.metrics.show(&inner.service.sessions.occupied());
-    if let Some(usage) = inner.own_usage() {
+    let board = inner.service.health.get();
+    if let Some(usage) = board.and_then(|board| cairn_rpc::health::process_usage(board)) {
         processes::show_own(inner.metrics.registry(), &usage);
     }
     inner.service.export_traffic(inner.metrics.registry());

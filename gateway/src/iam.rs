@@ -3,7 +3,7 @@
 use cairn_iam::{QueryError, check_session};
 use cairn_identity::iam::Account;
 
-use crate::query_api::{Call, Output};
+use crate::query_call::{Call, Output};
 
 /// Answers a request with the query protocol. Also returns the name of the operation.
 pub(crate) async fn answer(call: &Call) -> (&'static str, Result<Output, QueryError>) {

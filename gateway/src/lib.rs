@@ -17,6 +17,7 @@
 //! in `cairn_s3`. `cairn_admin` has the JSON API, `mc admin` and the console, and `cairn_requests` has what all APIs
 //! share. A gateway has no state that must survive a restart.
 
+mod access_lines;
 mod access_log;
 mod admin;
 mod app;
@@ -38,9 +39,11 @@ mod job_logs;
 mod loopback;
 mod members;
 mod metrics;
+mod metrics_watch;
 mod observers;
 mod pipeline;
 mod query_api;
+mod query_call;
 mod request_log;
 mod request_trace;
 mod s3_api;
@@ -56,6 +59,7 @@ mod traces;
 mod tuning;
 mod version;
 mod website;
+mod websocket;
 pub mod witness_port;
 
 #[cfg(test)]

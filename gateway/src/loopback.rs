@@ -12,15 +12,11 @@ use cairn_remote::s3::{Answer, Call};
 use cairn_replication::Loopback;
 use cairn_requests::Client;
 
-use crate::app;
+use crate::pipeline::{self, OwnUser};
 use crate::state::AppState;
 
 /// A host that names no bucket.
 pub(crate) const HOST: &str = "127.0.0.1";
-
-/// The user of a request that the gateway sends to itself. A request from a socket cannot have this extension.
-#[derive(Clone, Debug)]
-pub(crate) struct OwnUser(pub(crate) Arc<User>);
 
 #[derive(Debug)]
 struct OwnApi(Arc<AppState>);
@@ -46,7 +42,10 @@ impl Loopback for OwnApi {
         });
         let answered = async {
             origin::note_caller(user);
-            Answer::read(app::s3(axum::extract::State(Arc::clone(&self.0)), request).await).await
+            Answer::read(
+                pipeline::respond(axum::extract::State(Arc::clone(&self.0)), request).await,
+            )
+            .await
         };
         origin::follow(&cause, answered).await
     }

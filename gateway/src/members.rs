@@ -5,11 +5,10 @@ use std::borrow::Cow;
 
 use cairn_api::status::REMOVED_MEMBER;
 use cairn_model::format_version::BELOW_FLOOR;
-use cairn_service::cluster::{ClusterControl, MemberState};
+use cairn_service::cluster::MemberState;
 use cairn_world::FaultKind;
 use serde_json::{Value, json};
 
-use crate::gateway::Gateway;
 use crate::state::AppState;
 
 const NO_MAJORITY_TO_REJOIN: &str = "a voter has outdated or damaged metadata, and the other voters have no majority to \
@@ -23,14 +22,6 @@ const SILENT_WHILE_REJOINING: &str = "metadata does not answer, and a voter has 
 /// Anybody can read this text, so it does not name the directory.
 const SILENT_WITH_FAULTY_DISK: &str = "metadata does not answer, and a metadata disk of this server is faulty. The \
     server's log and /metrics name the disk, and docs/runbooks/failed-disk.md has the next steps";
-
-impl Gateway {
-    /// The operator's commands for the members, for use by the process itself.
-    #[must_use]
-    pub fn cluster(&self) -> ClusterControl<'_> {
-        self.inner.service.cluster()
-    }
-}
 
 impl AppState {
     /// The members, if too few voters answer for a majority.

@@ -14,7 +14,6 @@ pub(crate) mod names;
 pub(crate) mod processes;
 mod repair;
 mod usage;
-mod watch;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, RwLock};

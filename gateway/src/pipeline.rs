@@ -17,25 +17,107 @@
 use std::sync::Arc;
 
 use axum::body::Body;
+use axum::extract::State;
 use cairn_identity::{Identity, Origin, User};
 use cairn_policy::Resource;
 use cairn_requests::body::Incoming;
 use cairn_requests::{Client, HttpConditions, trail};
+use cairn_rpc::read_index::{self, RequestEffect};
 use cairn_s3::api::acl;
-use cairn_s3::{BucketName, Code, Head, Kind, Op, S3Error, Target, form, headers, minio};
+use cairn_s3::{BucketName, Code, Head, Kind, Op, S3Error, Target, error, form, headers, minio};
 use cairn_service::access::{BucketAction, BucketIntent, BucketRequest, Entry};
 use cairn_service::objects::{Found, FoundFor};
 use cairn_service::replication::route::ROUTE_HEADER;
 use cairn_service::{BucketAccess, BucketPermit, Service};
 use cairn_telemetry::RequestId;
-use http::{Extensions, HeaderName, Method, Request, Response};
+use http::header::VARY;
+use http::{Extensions, HeaderName, HeaderValue, Method, Request, Response};
 use tokio::sync::Notify;
 
-use crate::access_log::Lines;
+use crate::access_lines::{Lines, Pending};
 use crate::call::Call;
-use crate::loopback::OwnUser;
+use crate::cors::{self, CrossOrigin};
+use crate::request_log::Asked;
 use crate::state::AppState;
-use crate::{cors, s3_api, version};
+use crate::{s3_api, version};
+
+const BUCKET_REGION: HeaderName = HeaderName::from_static("x-amz-bucket-region");
+
+/// The user of a request that the gateway sends to itself. A request from a socket cannot have this extension.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnUser(pub(crate) Arc<User>);
+
+/// Handles an S3 request.
+pub(crate) async fn respond(
+    State(inner): State<Arc<AppState>>,
+    request: Request<Body>,
+) -> Response<Body> {
+    let begun = inner.clock.monotonic();
+    let (asked, cross_origin, request) = note(&inner, request);
+    let vary = cairn_s3::cors::vary(request.headers());
+    let mut lines = Lines::default();
+    let pending = Pending::of_s3(&inner, &asked, begun);
+    let effect = if request.method().is_safe() {
+        RequestEffect::Reads
+    } else {
+        RequestEffect::Writes
+    };
+    let (operation, outcome) =
+        read_index::of_request(effect, begun, answer(&inner, request, &mut lines)).await;
+    let failure = outcome.as_ref().err().map(S3Error::code);
+    let mut response = match outcome {
+        Ok(response) => response,
+        Err(refused) => {
+            asked.refused(&inner.hosts, operation, &refused);
+            trail::s3_failure(&refused);
+            let context = error::Context {
+                request_id: &asked.id(),
+                host_id: Some(&inner.settings.name),
+            };
+            let mut response = error::respond(&refused, asked.method(), &context).map(Body::from);
+            // SDKs read the region from this header, even if their request was not signed.
+            if *asked.method() == Method::HEAD
+                && let Ok(region) = HeaderValue::from_str(&region(&inner, &asked))
+            {
+                let headers = response.headers_mut();
+                headers.entry(BUCKET_REGION).or_insert(region);
+            }
+            response
+        }
+    };
+    if let Some(cross_origin) = cross_origin {
+        let headers = response.headers_mut();
+        Box::pin(cross_origin.add_headers(&inner, headers)).await;
+    }
+    response.headers_mut().insert(VARY, vary);
+    let status = response.status();
+    let took = inner.clock.monotonic().saturating_sub(begun);
+    inner.metrics.answered(operation, status.as_u16(), took);
+    asked.answered(&inner.hosts, operation, status, took);
+    pending.answer_s3(lines, failure, response)
+}
+
+/// Notes what the response and the log need of a request. If [`respond`] borrowed the request, its
+/// future would keep the memory of the request until the end.
+fn note(
+    inner: &AppState,
+    mut request: Request<Body>,
+) -> (Asked, Option<Arc<CrossOrigin>>, Request<Body>) {
+    let asked = Asked::of(&request);
+    let cross_origin = CrossOrigin::of(&request, &asked, &inner.hosts).map(Arc::new);
+    if let Some(cross_origin) = &cross_origin {
+        request.extensions_mut().insert(Arc::clone(cross_origin));
+    }
+    (asked, cross_origin, request)
+}
+
+/// Returns the region of the bucket of a refused request.
+fn region(inner: &AppState, asked: &Asked) -> String {
+    match cors::bucket(asked.host(), asked.path(), &inner.hosts) {
+        Some(bucket) => inner.service.region_if_known(&bucket),
+        None => inner.settings.region.clone(),
+    }
+}
 
 /// Answers an S3 request. Also returns the name of the operation, for metrics and logs, and adds the lines of the
 /// request in access logs.

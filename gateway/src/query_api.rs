@@ -15,7 +15,6 @@ use bytes::{Bytes, BytesMut};
 use cairn_digest::Sha256;
 use cairn_iam::{Parameters, QueryError};
 use cairn_identity::Origin;
-use cairn_identity::sts::ConfirmedToken;
 use cairn_requests::body::Incoming;
 use cairn_requests::log_refusal;
 use cairn_requests::{Client, HttpConditions, trail};
@@ -26,8 +25,8 @@ use cairn_telemetry::RequestId;
 use futures_util::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use serde_json::Value;
 
+use crate::query_call::{Call, Output};
 use crate::state::AppState;
 use crate::{iam, sts, traces};
 
@@ -41,24 +40,6 @@ pub(crate) enum Api {
     Iam,
     /// Temporary credentials.
     Sts,
-}
-
-/// The result of an operation, or `Null` for an operation without one.
-pub(crate) type Output = Value;
-
-/// An authenticated request.
-#[derive(Debug)]
-pub(crate) struct Call {
-    /// The gateway.
-    pub(crate) gateway: Arc<AppState>,
-    /// The caller. Only the operations of STS that exchange a token accept anonymous callers.
-    pub(crate) origin: Origin,
-    /// How the client has connected.
-    pub(crate) client: Client,
-    /// The parameters of the operation.
-    pub(crate) parameters: Parameters,
-    /// What the console knows about the token in its own request.
-    pub(crate) confirmed: Option<ConfirmedToken>,
 }
 
 impl Api {

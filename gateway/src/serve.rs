@@ -21,9 +21,7 @@ mod protocol;
 mod proxies;
 mod request;
 mod spelling;
-mod takeover;
 mod unread;
-mod websocket;
 
 use std::future::Future;
 use std::io;
@@ -43,9 +41,6 @@ use tokio::sync::{Semaphore, watch};
 use self::buffers::BufferSizes;
 use self::overflow::Overflow;
 use self::spelling::Spelling;
-#[cfg(test)]
-pub(crate) use self::takeover::Takeover;
-pub(crate) use self::websocket::WebSocketUpgrade;
 use crate::gateway::Gateway;
 use crate::tls::Tls;
 use crate::tuning;

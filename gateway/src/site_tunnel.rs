@@ -14,8 +14,8 @@ use cairn_s3::{Code, S3Error};
 use http::{Request, Response, StatusCode};
 use tokio_tungstenite::tungstenite::protocol::Role;
 
-use crate::serve::WebSocketUpgrade;
 use crate::state::AppState;
+use crate::websocket::WebSocketUpgrade;
 
 /// How often a tunnel checks whether the gateway stops.
 const CHECK_EVERY: Duration = Duration::from_millis(500);

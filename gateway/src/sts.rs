@@ -17,7 +17,7 @@ use cairn_s3::Timestamp;
 use serde_json::{Map, Value, json};
 use zeroize::Zeroizing;
 
-use crate::query_api::{Call, Output};
+use crate::query_call::{Call, Output};
 
 /// The operations.
 const OPERATIONS: [&str; 6] = [

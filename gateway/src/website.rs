@@ -24,7 +24,7 @@ use http::request::Parts;
 use http::{Method, Request, Response};
 
 use self::visit::Visit;
-use crate::access_log::Lines;
+use crate::access_lines::Lines;
 use crate::request_log::Asked;
 use crate::state::AppState;
 use crate::traces;

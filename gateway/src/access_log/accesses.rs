@@ -24,7 +24,7 @@ pub(crate) enum EntryPoint {
 
 /// Whether the request or the job has done what it was asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(crate) enum Ending {
     Succeeded,
     /// It has failed because one of its accesses was refused.
     Refused,
@@ -74,7 +74,7 @@ fn has_line(access: &Access, ending: Ending) -> bool {
 }
 
 /// Returns the line of an access, if its bucket has access logs.
-pub(super) fn line(entry: EntryPoint, access: &Access, ending: Ending) -> Option<Line> {
+pub(crate) fn line(entry: EntryPoint, access: &Access, ending: Ending) -> Option<Line> {
     if !has_line(access, ending) {
         return None;
     }

@@ -27,55 +27,55 @@ const TEXT_LEN_MAX: usize = 4_096;
 
 /// What a line tells about the request.
 #[derive(Clone, Debug)]
-pub(super) struct Line {
+pub(crate) struct Line {
     /// The bucket that the log is about.
-    pub(super) logged: LoggedBucket,
-    pub(super) operation: String,
-    pub(super) key: String,
-    pub(super) version: String,
+    pub(crate) logged: LoggedBucket,
+    pub(crate) operation: String,
+    pub(crate) key: String,
+    pub(crate) version: String,
     /// The length of the object that the request sends.
-    pub(super) length: Option<u64>,
+    pub(crate) length: Option<u64>,
     /// The status and the error, if this object has others than the request.
-    pub(super) result: Option<(u16, &'static str)>,
-    pub(super) requester: String,
+    pub(crate) result: Option<(u16, &'static str)>,
+    pub(crate) requester: String,
     /// The permanent access key with which the requester has signed, or from which its credentials come.
-    pub(super) access_key: String,
+    pub(crate) access_key: String,
     /// For whom the requester acts.
-    pub(super) person: String,
-    pub(super) referer: String,
-    pub(super) agent: String,
-    pub(super) signature: &'static str,
-    pub(super) authentication: &'static str,
-    pub(super) cipher: &'static str,
-    pub(super) tls: Option<&'static str>,
+    pub(crate) person: String,
+    pub(crate) referer: String,
+    pub(crate) agent: String,
+    pub(crate) signature: &'static str,
+    pub(crate) authentication: &'static str,
+    pub(crate) cipher: &'static str,
+    pub(crate) tls: Option<&'static str>,
 }
 
 /// What all lines of a request have in common.
 #[derive(Clone, Debug)]
-pub(super) struct Exchange {
+pub(crate) struct Exchange {
     /// When the request arrived.
-    pub(super) time: Timestamp,
-    pub(super) client: Option<IpAddr>,
-    pub(super) id: String,
-    pub(super) host_id: String,
+    pub(crate) time: Timestamp,
+    pub(crate) client: Option<IpAddr>,
+    pub(crate) id: String,
+    pub(crate) host_id: String,
     /// The first line of the request, without secrets.
-    pub(super) request: String,
-    pub(super) host: String,
-    pub(super) status: u16,
-    pub(super) error: String,
+    pub(crate) request: String,
+    pub(crate) host: String,
+    pub(crate) status: u16,
+    pub(crate) error: String,
     /// The number of bytes in the body of the response.
-    pub(super) sent: u64,
+    pub(crate) sent: u64,
     /// The length of the object that the response contains or describes.
-    pub(super) length: Option<u64>,
+    pub(crate) length: Option<u64>,
     /// The time from the head of the request to the end of the response.
-    pub(super) total: Duration,
+    pub(crate) total: Duration,
     /// The time from the last byte of the request to the first one of the response.
-    pub(super) turnaround: Duration,
+    pub(crate) turnaround: Duration,
 }
 
 impl Line {
     /// Creates a line without any values.
-    pub(super) fn of_bucket(logged: LoggedBucket) -> Self {
+    pub(crate) fn of_bucket(logged: LoggedBucket) -> Self {
         Self {
             logged,
             operation: String::new(),
@@ -96,12 +96,12 @@ impl Line {
     }
 
     /// Describes a request without a signature.
-    pub(super) fn new(logged: LoggedBucket, headers: &HeaderMap, client: Client) -> Self {
+    pub(crate) fn new(logged: LoggedBucket, headers: &HeaderMap, client: Client) -> Self {
         Self::of_bucket(logged).sent_by(client, headers.get(REFERER), headers.get(USER_AGENT))
     }
 
     /// Adds the connection and the headers of a client.
-    pub(super) fn sent_by(
+    pub(crate) fn sent_by(
         self,
         client: Client,
         referer: Option<&HeaderValue>,
@@ -122,7 +122,7 @@ impl Line {
     }
 
     /// Adds the verified caller.
-    pub(super) fn by(self, user: &User) -> Self {
+    pub(crate) fn by(self, user: &User) -> Self {
         Self {
             requester: requester(user),
             access_key: user.access_key.clone(),
@@ -132,7 +132,7 @@ impl Line {
     }
 
     /// Describes a request of S3. `user` is the verified signer.
-    pub(super) fn signed(
+    pub(crate) fn signed(
         logged: LoggedBucket,
         request: &HttpConditions,
         user: Option<&User>,
@@ -160,7 +160,7 @@ impl Line {
     }
 
     /// Returns the line with its end.
-    pub(super) fn render(&self, exchange: &Exchange) -> String {
+    pub(crate) fn render(&self, exchange: &Exchange) -> String {
         let bucket = self.logged.bucket();
         let tls = self.tls.map(|version| format!("TLSv{version}"));
         let client = exchange.client.map(|client| client.to_string());
@@ -209,7 +209,7 @@ impl Line {
 
 /// Cuts a text that a client chooses. All lines of a request repeat it, so one request with many objects could otherwise
 /// fill the buffer and displace the lines of others.
-pub(super) fn shortened(mut text: String) -> String {
+pub(crate) fn shortened(mut text: String) -> String {
     if let Some((end, _)) = text.char_indices().nth(TEXT_LEN_MAX) {
         text.truncate(end);
         text.push_str("...");

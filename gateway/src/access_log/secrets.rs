@@ -20,7 +20,7 @@ pub(crate) const SECRET_ENDINGS: [&str; 9] = [
 const CONTINUATION: &str = "continuation-token";
 
 /// Returns a URL, or its path and query, without signatures, tokens, passwords and keys.
-pub(super) fn without_secrets(url: &str) -> String {
+pub(crate) fn without_secrets(url: &str) -> String {
     let Some((path, query)) = url.split_once('?') else {
         return url.to_owned();
     };

@@ -14,7 +14,7 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Message, Role, WebSoc
 
 use super::feed::{Feed, News};
 use super::lines;
-use crate::serve::WebSocketUpgrade;
+use crate::websocket::WebSocketUpgrade;
 
 /// The maximum length of a message from the client. Its messages have no meaning.
 const MESSAGE_LEN_MAX: usize = 4 << 10;

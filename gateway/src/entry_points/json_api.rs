@@ -11,7 +11,7 @@ use super::cell::{Cell, Outcome, Stop, Via, shows};
 use super::chunks;
 use super::store::{CONTENT, EARLY, LATE, METADATA, value};
 use crate::fakes::Got;
-use crate::serve::Takeover;
+use crate::websocket::Takeover;
 
 /// This many changes include those of the objects that are read.
 pub(super) const FIRST_CHANGES: u32 = 12;

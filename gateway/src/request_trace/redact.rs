@@ -1,6 +1,6 @@
 //! Keeps secrets out of the trace. Headers and query parameters show their values only if they are listed here.
 
-use crate::access_log::SECRET_ENDINGS;
+use crate::access_log::secrets::SECRET_ENDINGS;
 
 const REDACTED: &str = "REDACTED";
 /// The maximum number of characters of a text. It leaves room for a message about the longest key.

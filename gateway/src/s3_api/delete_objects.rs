@@ -10,7 +10,7 @@ use cairn_s3::upload::Document;
 use cairn_s3::{Code, S3Error, minio};
 use cairn_service::objects::{DeleteObject, DeletedObject};
 
-use crate::access_log::Deletions;
+use crate::access_lines::Deletions;
 use crate::call::Call;
 
 pub(super) async fn delete(call: &Call, document: Document) -> Result<Response, S3Error> {

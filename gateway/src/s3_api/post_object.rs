@@ -23,7 +23,7 @@ use cairn_telemetry::RequestId;
 use http::{Request, Response};
 use tokio::sync::Notify;
 
-use crate::access_log::Lines;
+use crate::access_lines::Lines;
 use crate::call::Call;
 use crate::cors;
 use crate::state::AppState;

@@ -33,8 +33,8 @@ use cairn_world::{Clock, lock};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
 use super::framing::{Framing, FramingError};
-use super::takeover::Takeover;
 use crate::tuning;
+use crate::websocket::Takeover;
 
 /// The bytes that a client may have to read before the socket accepts more.
 const UNREAD_LEN: u64 = 128 << 10;

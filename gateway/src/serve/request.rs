@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 use axum::body::Body;
 use bytes::Bytes;
 use cairn_admin::Console;
+use cairn_api::status::PLAIN_HTTP_REFUSED;
 use cairn_requests::Client;
 use cairn_s3::{Code, S3Error};
 use cairn_world::Clock;
@@ -25,9 +26,9 @@ use super::http1_body::Watched;
 use super::http2::Pace;
 use super::proxies;
 use super::spelling::Spelling;
-use super::takeover::Takeover;
 use super::unread::LingeringBody;
 use crate::gateway::Gateway;
+use crate::websocket::Takeover;
 use crate::{app, tuning};
 
 /// How the client reached the gateway.
@@ -205,8 +206,7 @@ impl Ending {
                 handler.close(&request, "The request target must be a path.")
             }
             None if handler.port == Port::PlainOnHttps => {
-                let message = "This port expects HTTPS, but the request was sent over plain HTTP.";
-                handler.close(&request, message)
+                handler.close(&request, PLAIN_HTTP_REFUSED)
             }
             None => {
                 let is_chunked = request.headers().contains_key(TRANSFER_ENCODING);

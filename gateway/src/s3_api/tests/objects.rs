@@ -1,6 +1,6 @@
 use http::Method;
 
-use crate::access_log::Lines;
+use crate::access_lines::Lines;
 use crate::fakes::{DiskFault, Site, pattern};
 use crate::pipeline;
 

@@ -22,13 +22,13 @@ impl fmt::Debug for Takeover {
 
 impl Takeover {
     /// Sets what the connection does after the response, whose status must be 101.
-    pub(crate) fn set(&self, successor: impl Future<Output = ()> + Send + 'static) {
+    pub(super) fn set(&self, successor: impl Future<Output = ()> + Send + 'static) {
         let mut slot = lock(&self.0);
         *slot = Some(Box::pin(successor));
     }
 
     /// Takes what the connection has to do.
-    pub(super) fn take(&self) -> Option<BoxFuture<'static, ()>> {
+    pub(crate) fn take(&self) -> Option<BoxFuture<'static, ()>> {
         let mut slot = lock(&self.0);
         slot.take()
     }

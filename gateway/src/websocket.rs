@@ -1,5 +1,7 @@
 //! The handshake of a WebSocket (RFC 6455).
 
+mod takeover;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_requests::json::JsonError;
@@ -12,7 +14,7 @@ use http::{HeaderMap, Request, Response, StatusCode};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use sha1::{Digest as _, Sha1};
 
-use super::takeover::Takeover;
+pub(crate) use self::takeover::Takeover;
 
 /// The text that RFC 6455 appends to the key of a client.
 const KEY_SUFFIX: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";

@@ -2,6 +2,9 @@
 //!
 //! A copy also has a line in the log of its source, and a deletion of many objects one for each of them.
 
+mod pending;
+mod sent;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,10 +22,11 @@ use http::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderName};
 use http::request::Parts;
 use http_body::Body as _;
 
-use super::line::{Exchange, Line, shortened};
-use super::secrets::without_secrets;
-use super::sent::Sent;
-use super::{DAY_MS, Source};
+pub(crate) use self::pending::{Pending, follow};
+use self::sent::Sent;
+use crate::access_log::line::{Exchange, Line, shortened};
+use crate::access_log::secrets::without_secrets;
+use crate::access_log::{DAY_MS, Source};
 use crate::call::Call;
 use crate::request_log::Asked;
 use crate::state::AppState;
@@ -65,13 +69,13 @@ fn encoded(key: &str) -> String {
 }
 
 impl Lines {
-    pub(super) fn of(all: Vec<Line>) -> Self {
+    fn of(all: Vec<Line>) -> Self {
         let received = None;
         Self { all, received }
     }
 
     /// Adds the lines about objects that have none yet, such as the old name of a rename.
-    pub(super) fn add_further(&mut self, mut further: Vec<Line>) {
+    fn add_further(&mut self, mut further: Vec<Line>) {
         further.retain(|new| {
             let is_same_bucket = |old: &&Line| old.logged.bucket().id == new.logged.bucket().id;
             let mut old = self.all.iter().filter(is_same_bucket);

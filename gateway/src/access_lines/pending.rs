@@ -14,9 +14,9 @@ use cairn_service::accesses::{self, Access, Accesses, Outcome};
 use http::header::{HeaderValue, REFERER, USER_AGENT};
 use http::{Request, Response, StatusCode};
 
-use super::accesses::{self as lines_of, Ending, EntryPoint};
-use super::line::Line;
-use super::lines::{Deletions, Lines};
+use super::{Deletions, Lines};
+use crate::access_log::accesses::{self as lines_of, Ending, EntryPoint};
+use crate::access_log::line::Line;
 use crate::request_log::Asked;
 use crate::state::AppState;
 
