@@ -9,8 +9,8 @@ use cairn_data::window::{Load, TaskSet, Window};
 use cairn_service::Service;
 
 use crate::chunks::{self, ChunkSource};
+use crate::conversions::{backups_in, error_of, history_of, made_of, name_of};
 use crate::rows::Rows;
-use crate::targets::{backups_in, error_of, history_of, made_of, name_of};
 
 /// A backup that is being written.
 struct Copying<'a> {

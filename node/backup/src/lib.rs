@@ -9,8 +9,10 @@
 //! ```
 //!
 //! `cairn-backup-jobs` decides when a backup runs, and `cairn-archive` has the format. This crate joins the two.
+//! [`targets`] opens a target for a job, [`copy`] takes one backup of [`rows`] and [`chunks`], and [`conversions`] lies below both.
 
 mod chunks;
+mod conversions;
 mod copy;
 mod outage;
 mod own_storage;

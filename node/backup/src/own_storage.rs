@@ -9,7 +9,7 @@ use cairn_objects::S3Error;
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
 
-use crate::targets::error_of;
+use crate::conversions::error_of;
 
 /// Returns the directory of a store that contains a path. `marks` are the files by which such directories are known.
 /// This function may block.

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_api::backups::Pruned;
-use cairn_api::shell_word;
 use cairn_archive::{
-    Archive, ArchiveError, BackupId, BackupInfo, ChunkFinder, Connection, ErrorKind, History,
-    PruneMode, Retention, Secret, Share, Target,
+    Archive, ArchiveError, BackupId, ChunkFinder, Connection, PruneMode, Retention, Secret, Share,
+    Target,
 };
 use cairn_backup_jobs::{
     Archiver, BackupContents, BackupError, BackupName, MadeBackup, OpenTarget, Opening, PrunePlan,
@@ -22,12 +21,9 @@ use cairn_world::lock;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use crate::own_storage::Transience;
-use crate::{BackupReader, copy, own_storage};
-
-/// What to check if the server cannot use a directory.
-const DIRECTORY_ADVICE: &str = "The directory is a path on the server, and the server's user must be able to write there. \
-    Under systemd it must be in ReadWritePaths, and in a container it must be a volume: see docs/deployment/backup.md";
+use crate::conversions::{backups_in, error_of, history_of, made_of, name_of};
+use crate::own_storage::{self, Transience};
+use crate::{BackupReader, copy};
 
 /// For how long a read for a lost chunk is repeated during an outage. A job may ask for many chunks.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
@@ -48,64 +44,6 @@ struct OpenArchive {
     store_devices: Vec<u64>,
     finder: ChunkFinder,
     unrecorded: Mutex<Vec<BackupId>>,
-}
-
-pub(crate) fn name_of(id: BackupId) -> BackupName {
-    BackupName {
-        sequence: id.number.into(),
-        id: id.to_string(),
-    }
-}
-
-pub(crate) fn made_of(info: &BackupInfo) -> MadeBackup {
-    MadeBackup {
-        name: name_of(info.id),
-        time_ms: info.time_ms,
-        objects: info.counts.objects,
-        chunks: info.counts.chunks,
-        gaps: info.counts.gaps,
-        importing_buckets: info.counts.importing_buckets,
-    }
-}
-
-pub(crate) fn history_of(cluster: &[u8], generation: u32) -> Result<History, BackupError> {
-    let unfounded = |_| BackupError::Refused("the store is not founded yet".to_owned());
-    let cluster = cluster.try_into().map_err(unfounded)?;
-    Ok(History {
-        cluster,
-        generation,
-    })
-}
-
-pub(crate) async fn backups_in(archive: &Archive) -> Result<Vec<BackupName>, BackupError> {
-    let ids = archive.backup_ids().await;
-    let ids = ids.map_err(|error| error_of(archive.target(), &error))?;
-    Ok(ids.into_iter().map(name_of).collect())
-}
-
-pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
-    let text = error.to_string();
-    let is_directory = matches!(target, Target::Directory(_));
-    match error.kind() {
-        ErrorKind::NoTarget | ErrorKind::NotEmpty => BackupError::Absent(text),
-        ErrorKind::Full => BackupError::Full(format!(
-            "{text}. Add space to the target, or delete data from the store and run `cairn backup prune {} --keep 7` with \
-             the number of backups to keep. That also frees what failed backups have left. A schedule prunes and retries \
-             automatically",
-            shell_word(&target.to_string())
-        )),
-        ErrorKind::Refused if is_directory => {
-            BackupError::Refused(format!("{text}. {DIRECTORY_ADVICE}"))
-        }
-        ErrorKind::Unavailable | ErrorKind::Changed => BackupError::Passing(text),
-        ErrorKind::Damaged => BackupError::Damaged(text),
-        ErrorKind::Invalid => BackupError::Invalid(text),
-        ErrorKind::WrongKey
-        | ErrorKind::NewerFormat
-        | ErrorKind::OtherHistory
-        | ErrorKind::NoBackup
-        | ErrorKind::Refused => BackupError::Refused(text),
-    }
 }
 
 fn read_target(location: &Value) -> Result<Target, BackupError> {
