@@ -11,12 +11,13 @@ use crate::context::{Context, Copies};
 use crate::damage::{Condition, KnownDamage};
 use crate::manifest::{Identity, Manifest, backup_ids};
 use crate::names::DESCRIPTION;
+use crate::sample::Share;
 use crate::tasks::Each;
 use crate::tuning::{self, Tuning};
-use crate::verify::{self, Share, VerifiedShare};
+use crate::verify::{self, VerifiedShare};
 use crate::{
     ArchiveError, Backup, BackupId, BackupInfo, BackupPlan, ChunkFinder, Connection, ErrorKind,
-    Fault, History, PruneMode, Pruned, Retention, Target, TargetId, Writer, locks, prune,
+    Fault, History, PruneMode, Pruned, Retention, Target, TargetId, Writer, locking, locks, prune,
 };
 
 /// An open target.
@@ -341,7 +342,7 @@ impl Archive {
         period: Duration,
         progress: &(dyn Fn() + Send + Sync),
     ) -> Result<u64, ArchiveError> {
-        locks::lock(&self.context.fresh(self.id()), id, period, progress).await
+        locking::lock(&self.context.fresh(self.id()), id, period, progress).await
     }
 
     /// Returns a warning if the listings so far have shown files that a restore cannot read.

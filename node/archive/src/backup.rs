@@ -11,14 +11,13 @@ use crate::context::{Context, Copies};
 use crate::damage::KnownDamage;
 use crate::error::Fuse;
 use crate::fetcher::{Check, Fetched, Fetcher};
-use crate::inventory::PackSet;
 use crate::locator::{Located, Locator, Sought};
 use crate::manifest::Manifest;
 use crate::names::{self, FileId, FileKind};
+use crate::pack_set::PackSet;
 use crate::row_reader::LiveChunks;
 use crate::{
-    ArchiveError, BackupInfo, ErrorKind, Fault, Location, Loss, RowStream, StoredChunk, Verified,
-    tuning, verify,
+    ArchiveError, BackupInfo, ErrorKind, Fault, Location, Loss, RowStream, StoredChunk, tuning,
 };
 
 /// A finished backup.
@@ -113,23 +112,6 @@ impl Backup {
     ) -> Result<Result<StoredChunk, Loss>, ArchiveError> {
         let stored = place.fetch(&self.context).await?;
         Ok(stored.map_err(|fault| pack_loss(&self.context, place.pack, fault)))
-    }
-
-    /// Reads everything that the backup needs, and compares each chunk with its hash. `progress` gets the uncompressed
-    /// bytes of the chunks so far. The damage is recorded in the target, if that is possible.
-    ///
-    /// # Errors
-    /// The target cannot be read. Damage is in the result instead.
-    #[boxed]
-    pub async fn verify(
-        &self,
-        progress: &(dyn Fn(u64) + Send + Sync),
-    ) -> Result<Verified, ArchiveError> {
-        let backup = Self {
-            context: self.context.fresh(self.context.id),
-            manifest: Arc::clone(&self.manifest),
-        };
-        verify::verify(&backup, progress).await
     }
 
     /// Records the damage that reads of this backup have met, with its effect on all backups.

@@ -1,6 +1,6 @@
 //! What all steps of one command share: the target, its keys, and the damage that the steps have met.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 
@@ -8,13 +8,14 @@ use bytes::{Bytes, BytesMut};
 use cairn_model::format_version;
 use cairn_world::{Clock, Entropy, lock};
 
-use crate::damage::Suspects;
 use crate::error::Read;
 use crate::files::{Files, Listing};
+use crate::names::{self, FileId, FileKind};
+use crate::pack_set::PackSet;
 use crate::sealed::{Keys, Unopened};
 use crate::tasks::Each;
 use crate::tuning::{self, Tuning};
-use crate::{ArchiveError, Connection, ErrorKind, Fault, Target, TargetId, names};
+use crate::{ArchiveError, Connection, ErrorKind, Fault, Target, TargetId};
 
 /// The longest content of a sealed file, also after decompression.
 pub(crate) const CONTENT_LEN_MAX: usize = 32 << 20;
@@ -33,6 +34,35 @@ pub(crate) enum Copies {
 pub(crate) struct Findings {
     pub(crate) files: BTreeMap<String, Fault>,
     pub(crate) has_more: bool,
+}
+
+/// The files in which a read has failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Suspects {
+    pub(crate) packs: PackSet,
+    /// The names of manifests and pieces, without the number of the copy.
+    pub(crate) stems: BTreeSet<String>,
+}
+
+impl Suspects {
+    /// A missing pack is not kept, because every listing shows that it is missing.
+    fn note(&mut self, name: &str, fault: Fault) {
+        if let Some(pack) = FileId::of_name(name, FileKind::Pack)
+            && fault == Fault::Damaged
+        {
+            self.packs.insert(pack);
+        } else if self.stems.len() < tuning::SUSPECT_PIECES {
+            self.stems.extend(names::stem(name).map(str::to_owned));
+        }
+    }
+
+    /// Returns whether a suspect is new.
+    pub(crate) fn add_all(&mut self, other: &Self) -> bool {
+        let (has_new_packs, stems) = (!other.packs.is_within(&self.packs), self.stems.len());
+        self.packs.add_all(&other.packs);
+        self.stems.extend(other.stems.iter().cloned());
+        has_new_packs || self.stems.len() > stems
+    }
 }
 
 #[derive(Clone, Debug)]

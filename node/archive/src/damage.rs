@@ -12,13 +12,12 @@ use std::sync::Arc;
 
 use self::record::{DamageRecord, StoredRecords};
 use self::survey::Survey;
-use crate::context::{Context, Copies};
+use crate::context::{Context, Copies, Suspects};
 use crate::error::unless_damaged;
-use crate::inventory::PackSet;
 use crate::manifest::backup_ids;
-use crate::names::{self, FileId, FileKind};
-use crate::verify::{Progress, Sample, Share};
-use crate::{ArchiveError, BackupId, ErrorKind, Fault, locks, tuning};
+use crate::pack_set::PackSet;
+use crate::sample::{Progress, Sample, Share};
+use crate::{ArchiveError, BackupId, ErrorKind, locks, names};
 
 /// Whether a backup can be restored, as far as is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,35 +30,6 @@ pub enum Condition {
     Damaged,
     /// A record of damage is unreadable, and the data has not been read since.
     Unverified,
-}
-
-/// The files in which a read has failed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Suspects {
-    pub(crate) packs: PackSet,
-    /// The names of manifests and pieces, without the number of the copy.
-    stems: BTreeSet<String>,
-}
-
-impl Suspects {
-    /// A missing pack is not kept, because every listing shows that it is missing.
-    pub(crate) fn note(&mut self, name: &str, fault: Fault) {
-        if let Some(pack) = FileId::of_name(name, FileKind::Pack)
-            && fault == Fault::Damaged
-        {
-            self.packs.insert(pack);
-        } else if self.stems.len() < tuning::SUSPECT_PIECES {
-            self.stems.extend(names::stem(name).map(str::to_owned));
-        }
-    }
-
-    /// Returns whether a suspect is new.
-    fn add_all(&mut self, other: &Self) -> bool {
-        let (has_new_packs, stems) = (!other.packs.is_within(&self.packs), self.stems.len());
-        self.packs.add_all(&other.packs);
-        self.stems.extend(other.stems.iter().cloned());
-        has_new_packs || self.stems.len() > stems
-    }
 }
 
 /// The recorded damage, with what this command has added.

@@ -13,10 +13,12 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use cairn_boxed::boxed;
 
-pub(crate) use self::bucket::Bucket;
-pub(crate) use self::directory::Directory;
 use crate::ArchiveError;
 use crate::error::Read;
+use crate::names::{FileId, FileKind};
+
+pub(crate) use self::bucket::Bucket;
+pub(crate) use self::directory::Directory;
 
 /// A file in a listing.
 #[derive(Clone, Debug)]
@@ -27,6 +29,12 @@ pub(crate) struct Listed {
     pub(crate) modified_ms: u64,
     /// Whether the file lies behind a delete marker or a newer version, where a lifecycle rule may expire it.
     pub(crate) is_covered: bool,
+}
+
+/// The packs or index files in a listing.
+pub(crate) fn ids_among(files: &[Listed], kind: FileKind) -> Vec<FileId> {
+    let ids = files.iter().map(|file| FileId::of_name(&file.name, kind));
+    ids.flatten().collect()
 }
 
 /// A part of a listing.

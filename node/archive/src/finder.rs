@@ -16,6 +16,7 @@ use crate::container::{ContainerReader, Part};
 use crate::context::Context;
 use crate::entry::Entry;
 use crate::error::Read;
+use crate::files::ids_among;
 use crate::index::{Page, Span};
 use crate::names::{FileId, FileKind};
 use crate::{ArchiveError, Backup, Fault, Location, Loss, StoredChunk, tuning};
@@ -189,7 +190,7 @@ impl ChunkFinder {
     async fn files(&self, kind: FileKind) -> Result<Vec<FileId>, ArchiveError> {
         let (mut listing, mut files) = (self.context.list(kind.folder()), Vec::new());
         while let Some(page) = listing.next().await? {
-            files.extend(FileId::among(&page, kind));
+            files.extend(ids_among(&page, kind));
         }
         files.sort_unstable();
         Ok(files)

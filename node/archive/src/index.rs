@@ -16,6 +16,7 @@ use crate::container::{ContainerReader, Part};
 use crate::context::Context;
 use crate::entry::{Entry, Location, read_chunk_id};
 use crate::error::Read;
+use crate::files::ids_among;
 use crate::names::{FileId, FileKind};
 use crate::tasks::Each;
 use crate::{ArchiveError, Fault, tuning};
@@ -122,7 +123,7 @@ impl Index {
         let mut listing = context.list(FileKind::Index.folder());
         while let Some(page) = listing.next().await? {
             let context = Arc::clone(context);
-            let files = FileId::among(&page, FileKind::Index);
+            let files = ids_among(&page, FileKind::Index);
             let mut spans = Each::new(files, tuning::REQUESTS, move |file: FileId| {
                 let context = Arc::clone(&context);
                 async move { Ok((file, span_of(&context, file).await?)) }

@@ -10,10 +10,11 @@ use cairn_model::ChunkId;
 use crate::container::ContainerReader;
 use crate::context::Context;
 use crate::entry::{Entry, Location};
-use crate::files::Listing;
+use crate::files::{Listing, ids_among};
 use crate::index::{Index, Matches, position};
-use crate::inventory::{Inventory, PackSet};
+use crate::inventory::Inventory;
 use crate::names::{FileId, FileKind};
+use crate::pack_set::PackSet;
 use crate::tasks::Each;
 use crate::{ArchiveError, ErrorKind, Fault, Loss, tuning};
 
@@ -186,7 +187,7 @@ impl PackTables {
             let Some(page) = self.listing.next().await? else {
                 return Ok(None);
             };
-            let mut packs = FileId::among(&page, FileKind::Pack);
+            let mut packs = ids_among(&page, FileKind::Pack);
             packs.retain(|pack| selects(*pack));
             let (context, chunks) = (Arc::clone(&self.context), Arc::clone(&self.chunks));
             let read = move |pack| read_table(Arc::clone(&context), pack, Arc::clone(&chunks));

@@ -9,7 +9,6 @@ use bytes::{Buf as _, BufMut as _};
 use serde::{Deserialize, Serialize};
 
 use crate::ArchiveError;
-use crate::files::Listed;
 
 /// The file that describes the target.
 pub(crate) const DESCRIPTION: &str = "cairn-target";
@@ -217,11 +216,6 @@ impl FileId {
             run: BackupId::parse(fields.next()?)?,
         };
         (id.name(kind) == name).then_some(id)
-    }
-
-    pub(crate) fn among(files: &[Listed], kind: FileKind) -> Vec<Self> {
-        let ids = files.iter().map(|file| Self::of_name(&file.name, kind));
-        ids.flatten().collect()
     }
 }
 

@@ -27,9 +27,10 @@ use crate::context::Context;
 use crate::damage::KnownDamage;
 use crate::files::Listed;
 use crate::index::Index;
-use crate::inventory::{Inventory, PackSet};
+use crate::inventory::Inventory;
 use crate::lease::{self, DeletionLease};
 use crate::manifest::{Manifest, backup_ids};
+use crate::pack_set::PackSet;
 use crate::run::Run;
 use crate::{ArchiveError, BackupId, ErrorKind, Fault, Retention, locks, markers, tuning};
 

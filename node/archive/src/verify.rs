@@ -1,13 +1,15 @@
 //! Proves that a backup can be restored, by reading all of it, or reads a share of all backups.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+
+use cairn_boxed::boxed;
 
 use crate::context::{Context, Copies};
 use crate::damage::KnownDamage;
 use crate::fetcher::Check;
 use crate::locator::PackTables;
 use crate::manifest::{Identity, Manifest};
+use crate::sample::{Sample, Share};
 use crate::{ArchiveError, Backup, BackupId, ChunkStream, ErrorKind, Fault, Loss, RowStream};
 
 /// The result of a verification.
@@ -47,7 +49,26 @@ impl Verified {
     }
 }
 
-pub(crate) async fn verify(
+impl Backup {
+    /// Reads everything that the backup needs, and compares each chunk with its hash. `progress` gets the uncompressed
+    /// bytes of the chunks so far. The damage is recorded in the target, if that is possible.
+    ///
+    /// # Errors
+    /// The target cannot be read. Damage is in the result instead.
+    #[boxed]
+    pub async fn verify(
+        &self,
+        progress: &(dyn Fn(u64) + Send + Sync),
+    ) -> Result<Verified, ArchiveError> {
+        let backup = Self {
+            context: self.context.fresh(self.context.id),
+            manifest: Arc::clone(&self.manifest),
+        };
+        verify(&backup, progress).await
+    }
+}
+
+async fn verify(
     backup: &Backup,
     progress: &(dyn Fn(u64) + Send + Sync),
 ) -> Result<Verified, ArchiveError> {
@@ -114,22 +135,6 @@ pub(crate) async fn verify(
     Ok(verified)
 }
 
-/// A part of the data of a target. Consecutive turns cover all of it in 100 / `percent` turns, rounded up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Share {
-    /// The size of the part.
-    pub percent: u8,
-    /// Rises by one with each verification.
-    pub turn: u64,
-}
-
-impl Share {
-    pub(crate) const ALL: Self = Self {
-        percent: 100,
-        turn: 0,
-    };
-}
-
 /// The result of the verification of a [`Share`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedShare {
@@ -139,41 +144,6 @@ pub struct VerifiedShare {
     pub damaged: Vec<BackupId>,
     /// Why the result could not be recorded in the target.
     pub unrecorded: Option<ArchiveError>,
-}
-
-pub(crate) type Progress<'a> = &'a (dyn Fn(u64) + Send + Sync);
-
-/// A share that is being read.
-pub(crate) struct Sample<'a> {
-    share: Share,
-    bytes: AtomicU64,
-    pub(crate) progress: Progress<'a>,
-}
-
-impl<'a> Sample<'a> {
-    pub(crate) fn new(share: Share, progress: Progress<'a>) -> Self {
-        Self {
-            share,
-            bytes: AtomicU64::new(0),
-            progress,
-        }
-    }
-
-    /// A share is a range of hashes. So a chunk keeps its turn when a prune moves it, and most reads are sequential.
-    pub(crate) fn has(&self, hash: &[u8]) -> bool {
-        let start = hash.first_chunk().copied().map_or(0, u16::from_be_bytes);
-        let (slot, percent) = (
-            (u64::from(start) * 100) >> 16,
-            u64::from(self.share.percent),
-        );
-        let first = self.share.turn % 100 * percent % 100;
-        (slot + 100 - first) % 100 < percent
-    }
-
-    pub(crate) fn count(&self, len: usize) {
-        let len = len as u64;
-        (self.progress)(self.bytes.fetch_add(len, Ordering::Relaxed) + len);
-    }
 }
 
 pub(crate) async fn verify_share(

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use prost::Message as _;
 
-use super::Suspects;
-use crate::context::{Context, Copies};
-use crate::inventory::PackSet;
+use crate::context::{Context, Copies, Suspects};
 use crate::names::{self, DAMAGE};
+use crate::pack_set::PackSet;
 use crate::{ArchiveError, BackupId, ErrorKind, tuning};
 
 /// The default says that no damage is known.

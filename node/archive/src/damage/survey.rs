@@ -4,17 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::Suspects;
-use crate::context::{Context, Copies};
+use crate::context::{Context, Copies, Suspects};
 use crate::error::unless_damaged;
 use crate::fetcher::{Check, Fetched, Fetcher};
 use crate::inventory::Inventory;
 use crate::manifest::Manifest;
 use crate::names::PieceId;
 use crate::row_reader::read_list;
+use crate::sample::Sample;
 use crate::tasks::Each;
 use crate::union::ChunkUnion;
-use crate::verify::Sample;
 use crate::{ArchiveError, BackupId, ErrorKind, Fault, locks, tuning};
 
 #[derive(Default)]

@@ -6,8 +6,9 @@ use super::writer::IndexWriter;
 use super::{Index, visit};
 use crate::container::ContainerReader;
 use crate::entry::Entry;
-use crate::inventory::PackSet;
+use crate::files::ids_among;
 use crate::names::{FileId, FileKind};
+use crate::pack_set::PackSet;
 use crate::run::Run;
 use crate::tasks::Each;
 use crate::{ArchiveError, tuning};
@@ -45,7 +46,7 @@ impl Index {
         let mut writer = IndexWriter::new(run);
         let mut listing = self.context.list(FileKind::Pack.folder());
         while let Some(page) = listing.next().await? {
-            let mut unindexed = FileId::among(&page, FileKind::Pack);
+            let mut unindexed = ids_among(&page, FileKind::Pack);
             unindexed.retain(|pack| packs.contains(*pack) && !indexed.contains(*pack));
             unindexed.sort_unstable();
             let context = Arc::clone(&self.context);

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::Prune;
 use crate::entry::{Blob, Location};
-use crate::inventory::{BLOCK_LEN, Block, PackSet};
 use crate::locator::Located;
 use crate::names::FileId;
+use crate::pack_set::{BLOCK_LEN, Block, PackSet};
 use crate::union::{ChunkUnion, ChunkUsers};
 use crate::{ArchiveError, ErrorKind};
 
