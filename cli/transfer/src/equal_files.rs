@@ -13,7 +13,7 @@ use cairn_world::real::RealClock;
 use cairn_world::{Clock as _, lock};
 
 use crate::ObjectName;
-use crate::files::sha256;
+use crate::store::sha256;
 
 /// Two writes within this time can give a file the same time stamps. File systems with whole seconds have the longer one.
 const TICK_MILLIS: i64 = 20;

@@ -8,14 +8,11 @@ use std::path::{Path, PathBuf};
 use cairn_digest::Sha256;
 
 use crate::listing::ObjectPiece;
+use crate::store::sha256;
 use crate::{Result, TransferError};
 
 const PARTIAL_PREFIX: &str = ".cairn-";
 const PARTIAL_SUFFIX: &str = ".partial";
-
-pub(crate) fn sha256(bytes: &[u8]) -> String {
-    hex::encode(Sha256::of(bytes))
-}
 
 /// Returns a function that adds a path to an error.
 pub(crate) fn about(path: &Path) -> impl Fn(io::Error) -> TransferError {

@@ -17,8 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::removal::DeletionTarget;
-use crate::store::NO_HEADERS;
+use crate::store::{DeletionTarget, NO_HEADERS};
 use crate::{
     BucketVersioning, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped, workers,
 };

@@ -11,7 +11,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::ObjectName;
-use crate::files::sha256;
+use crate::store::sha256;
 
 /// The remembered mount points, as an upload of one folder to one prefix sees them.
 pub(crate) struct MountPoints<'a> {

@@ -1,31 +1,17 @@
 //! Deletes objects and versions, for `cairn rm`, `cairn rb` and `cairn sync`.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use serde::Deserialize;
 
-use crate::store::NO_HEADERS;
+use crate::store::{DeletionTarget, NO_HEADERS};
 use crate::{NameFilter, ObjectName, Result, TransferError, TransferRun, escaped, workers};
 
 /// The limit of DeleteObjects.
 const DELETED_TOGETHER: usize = 1_000;
 
-/// An object or one of its versions.
-pub(crate) struct DeletionTarget {
-    pub(crate) object: ObjectName,
-    pub(crate) version_id: Option<String>,
-}
-
 impl DeletionTarget {
-    pub(crate) fn current(object: ObjectName) -> Self {
-        Self {
-            object,
-            version_id: None,
-        }
-    }
-
     fn element(&self) -> String {
         let version = self
             .version_id
@@ -36,15 +22,6 @@ impl DeletionTarget {
             xml_text(&self.object.key),
             version.unwrap_or_default()
         )
-    }
-}
-
-impl fmt::Display for DeletionTarget {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.version_id {
-            Some(id) => write!(to, "{} (version {id})", self.object),
-            None => write!(to, "{}", self.object),
-        }
     }
 }
 

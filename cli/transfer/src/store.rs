@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use cairn_digest::Md5;
+use cairn_digest::{Md5, Sha256};
 use cairn_world::real::{OsEntropy, RealClock};
 use cairn_world::{Clock as _, Entropy as _, lock};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -16,7 +16,6 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::files::sha256;
 use crate::retries::{self, StoreOutage};
 use crate::{Result, TransferError, TransferOutput};
 
@@ -45,6 +44,10 @@ pub fn escaped(text: &str) -> String {
 pub(crate) fn with_md5(mut headers: HeaderList, document: &str) -> HeaderList {
     headers.insert("content-md5".into(), STANDARD.encode(Md5::of(document)));
     headers
+}
+
+pub(crate) fn sha256(bytes: &[u8]) -> String {
+    hex::encode(Sha256::of(bytes))
 }
 
 /// An object, or the prefix of several.
@@ -115,6 +118,30 @@ impl ObjectName {
 impl fmt::Display for ObjectName {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(to, "s3://{}/{}", self.bucket, self.key)
+    }
+}
+
+/// An object or one of its versions.
+pub(crate) struct DeletionTarget {
+    pub(crate) object: ObjectName,
+    pub(crate) version_id: Option<String>,
+}
+
+impl DeletionTarget {
+    pub(crate) fn current(object: ObjectName) -> Self {
+        Self {
+            object,
+            version_id: None,
+        }
+    }
+}
+
+impl fmt::Display for DeletionTarget {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.version_id {
+            Some(id) => write!(to, "{} (version {id})", self.object),
+            None => write!(to, "{}", self.object),
+        }
     }
 }
 

@@ -7,9 +7,10 @@ use cairn_cutting::delta::ChunkDraft;
 use super::{
     ATTEMPTS, CHUNK_LEN_MIN, DeltaGuide, Findings, Miss, fetch_sums, has_sums, is_worthwhile,
 };
-use crate::files::{self, OpenFile, sha256};
+use crate::files::{self, OpenFile};
 use crate::head::ObjectHead;
 use crate::listing::ObjectPiece;
+use crate::store::sha256;
 use crate::{HeaderList, ObjectName, TransferRun};
 
 /// The ranges of one request. Their header stays below the 8 KiB that proxies allow.

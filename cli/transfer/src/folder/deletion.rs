@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use super::{FolderCopy, marks_folder};
 use crate::files::{self, about};
 use crate::mount_points::MountPoints;
-use crate::removal::DeletionTarget;
+use crate::store::DeletionTarget;
 use crate::walk::{FileIdentity, LinkRule, LocalTree, folders_of};
 use crate::{Result, TransferError};
 

@@ -14,10 +14,10 @@ use serde_json::json;
 use super::ObjectUpload;
 use crate::attributes::{CONTENT_TYPE, METADATA};
 use crate::delta::ChunkPatcher;
-use crate::files::{self, about, sha256};
+use crate::files::{self, about};
 use crate::listing::ObjectPiece;
 use crate::plain::{MultipartUpload, PART_LEN};
-use crate::store::NO_HEADERS;
+use crate::store::{NO_HEADERS, sha256};
 use crate::{HeaderList, Result, TransferError, workers};
 
 /// The parts of a stream get twice as long after this many, so that 10,000 of them hold 484 GiB.
