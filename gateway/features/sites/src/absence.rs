@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cairn_wire::metadata::MergingRound;
 
-use crate::line::LineState;
+use crate::line_state::LineState;
 
 /// How long a returning site waits for the first answer of a peer.
 const PATIENCE: Duration = Duration::from_secs(10);

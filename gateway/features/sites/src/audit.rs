@@ -15,9 +15,8 @@ use cairn_wire::metadata::{DigestAnswer, ListUsage};
 use cairn_world::lock;
 
 use crate::error::ExchangeFault;
-use crate::line::PeerLine;
+use crate::line::{DigestPair, OwnedBucket, PeerLine};
 use crate::position::vector;
-use crate::puller::OwnedBucket;
 use crate::{orders, repair, tuning};
 
 /// The name under which sites ask each other for the sum of all accounts.
@@ -25,12 +24,6 @@ const ACCOUNTS: OwnedBucket = OwnedBucket {
     name: String::new(),
     owner: String::new(),
 };
-
-/// The digests of a bucket at two sites.
-pub(crate) struct DigestPair {
-    pub(crate) here: DigestAnswer,
-    pub(crate) there: DigestAnswer,
-}
 
 /// The difference of two digests. Versions that reach both sites leave it as it is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

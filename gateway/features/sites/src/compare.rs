@@ -16,8 +16,9 @@ use cairn_wire::metadata::{
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 
-use crate::exchange::{PeerAnswer, UNEXPECTED};
+use crate::error::UNEXPECTED;
 use crate::faults::DataPosition;
+use crate::messages::PeerAnswer;
 use crate::{Exchange, SiteError, members, tuning};
 
 /// The longest cursor: a key in which every byte is escaped, and a version.

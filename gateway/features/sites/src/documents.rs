@@ -21,7 +21,7 @@ pub(crate) fn of_wish(member: u32) -> String {
     format!("sites/wish/{}", crate::members::id(member))
 }
 
-/// The name of the [state](crate::line::LineState) of the line to a peer.
+/// The name of the [state](crate::line_state::LineState) of the line to a peer.
 pub(crate) fn of_line(member: u32) -> String {
     cairn_data::documents::peer_document(member)
 }

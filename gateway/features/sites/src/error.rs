@@ -6,6 +6,9 @@ use cairn_objects::S3Error;
 use cairn_rpc::sites::Unreachable;
 use cairn_wire::metadata::Refusal;
 
+/// The refusal by which a site learns of its removal. All releases must use these words.
+pub(crate) const REMOVED: &str = "the caller was removed from the sites";
+
 /// Why a step of the exchange has failed. Operators see the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ExchangeFault {
@@ -57,6 +60,18 @@ impl From<CommitError> for ExchangeFault {
             other => Self::Here(other.to_string()),
         }
     }
+}
+
+/// The response does not belong to the request.
+pub(crate) const UNEXPECTED: ExchangeFault =
+    ExchangeFault::Invalid("it does not belong to the request");
+
+/// Returns a text as one short line that cannot control a terminal.
+pub(crate) fn printable(text: &str) -> String {
+    text.chars()
+        .map(|one| if one.is_control() { ' ' } else { one })
+        .take(400)
+        .collect()
 }
 
 /// Why a request about sites is refused.

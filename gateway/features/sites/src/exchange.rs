@@ -1,33 +1,23 @@
-//! The type [`Exchange`], and what all of its parts use: the members, the key of the site, and calls to other sites.
+//! The type [`Exchange`], and what all of its parts use: the members, the key of the site, and its port.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
-use cairn_boxed::boxed;
-use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_objects::{Code, S3Error};
-use cairn_rpc::quic::{self, NodeKey, PublicKey};
-use cairn_rpc::sites::{SiteConnection, SiteNetwork, SiteTunnel, Unreachable};
+use cairn_rpc::quic::NodeKey;
+use cairn_rpc::sites::SiteNetwork;
 use cairn_service::Service;
-use cairn_telemetry::Registry;
-use cairn_wire::Codec as _;
-use cairn_wire::frame::FrameType;
 use cairn_wire::metadata as wire;
-use cairn_wire::sites::request::Call;
-use cairn_wire::sites::response::Outcome;
-use cairn_wire::sites::{LocalOption, Request, Response};
+use cairn_wire::sites::LocalOption;
 use cairn_world::lock;
 use tokio::sync::{Notify, OnceCell, watch};
-use tokio::task::JoinSet;
 
 use crate::error::ExchangeFault;
 use crate::members::SiteMembers;
-use crate::routes::PeerRoutes;
-use crate::sender::PeerServer;
-use crate::standing::StandingMemory;
-use crate::{SiteError, holder, metrics, offers, tuning};
+use crate::peer_routes::PeerRoutes;
+use crate::standing_memory::StandingMemory;
+use crate::{SiteError, tuning};
 
 /// The part of a gateway that knows other sites.
 #[derive(Debug)]
@@ -121,45 +111,6 @@ impl Exchange {
         self.may_be_closed.store(true, Ordering::Relaxed);
     }
 
-    /// Answers other sites, pulls from them and updates the metrics, for as long as the future is polled. The work has tasks
-    /// of its own, so that it does not delay the keep-alives of sessions.
-    #[boxed]
-    pub async fn keep(self: &Arc<Self>, registry: &Registry) {
-        self.guard_writes();
-        let mut tasks = JoinSet::new();
-        tasks.spawn(crate::healing::publish_hints(Arc::clone(self)));
-        let Some(network) = self.network.get() else {
-            let metrics = async {
-                self.is_site.notified().await;
-                metrics::run(self, registry).await;
-            };
-            tokio::join!(self.watch_state(), metrics);
-            return;
-        };
-        tasks.spawn(Arc::clone(self).serve(Arc::clone(network)));
-        tasks.spawn(holder::run(Arc::clone(self)));
-        tasks.spawn(offers::run(Arc::clone(self)));
-        tokio::join!(self.watch_state(), metrics::run(self, registry));
-    }
-
-    async fn serve(self: Arc<Self>, network: Arc<dyn SiteNetwork>) {
-        let key = loop {
-            match self.key().await {
-                Ok(key) => break key,
-                Err(_) => self.service.clock.sleep(tuning::MEMBERS_VALID).await,
-            }
-        };
-        let error = network.serve(key, self.server()).await;
-        tracing::error!(%error, "this gateway does not answer other sites");
-    }
-
-    /// Stops pulling, and lets another gateway take over.
-    #[boxed]
-    pub async fn stop(&self) {
-        self.stop.send_replace(true);
-        drop(self.running.lock().await);
-    }
-
     /// Returns the key by which other sites know this cluster. No connection can be made or accepted without it, so a
     /// restored store that is not released does not get it.
     pub(crate) async fn key(&self) -> Result<&NodeKey, S3Error> {
@@ -229,77 +180,4 @@ impl Exchange {
             .get()
             .ok_or_else(|| ExchangeFault::Here(why.to_owned()))
     }
-
-    fn server(self: &Arc<Self>) -> Arc<PeerServer> {
-        let exchange = Arc::clone(self);
-        Arc::new(PeerServer { exchange })
-    }
-
-    /// Opens a connection on which this gateway answers calls too.
-    pub(crate) async fn dial(
-        self: &Arc<Self>,
-        address: &str,
-        key: Option<PublicKey>,
-    ) -> Result<Box<dyn SiteConnection>, ExchangeFault> {
-        let own = self.key().await?;
-        Ok(self
-            .network()?
-            .dial(own, address, key, self.server())
-            .await?)
-    }
-
-    /// Answers the site at the other end of a tunnel, until the tunnel ends.
-    #[boxed]
-    pub async fn serve_tunnel(self: &Arc<Self>, tunnel: SiteTunnel) {
-        // The caller tries again, and may then reach a gateway that has its metadata.
-        let Ok(own) = self.key().await else { return };
-        let clock = Arc::clone(&self.service.clock);
-        if let Err(error) = quic::serve_tunnel(tunnel, own, self.server(), clock).await {
-            tracing::error!(%error, "this gateway does not answer other sites on its S3 port");
-        }
-    }
-}
-
-/// Returns the request for a call.
-pub(crate) fn encoded(call: Call) -> Bytes {
-    let request = Request {
-        call: Some(call),
-        least_level: LEVEL_FLOOR,
-    };
-    request.to_bytes()
-}
-
-/// The response of another site.
-pub(crate) enum PeerAnswer {
-    /// An encoded and signed batch.
-    Batch(Bytes),
-    Other(Outcome),
-}
-
-impl PeerAnswer {
-    /// Reads a response. A refusal is an error.
-    pub(crate) fn read((kind, payload): (FrameType, Bytes)) -> Result<Self, ExchangeFault> {
-        if kind == FrameType::Delta {
-            return Ok(Self::Batch(payload));
-        }
-        let response = Response::from_bytes(payload).map_err(|_| UNEXPECTED)?;
-        match response.outcome {
-            Some(Outcome::Refusal(why)) => Err(ExchangeFault::Refused(printable(&why))),
-            Some(Outcome::NotRelayed(why)) => Err(Unreachable(printable(&why)).into()),
-            Some(outcome) => Ok(Self::Other(outcome)),
-            None => Err(UNEXPECTED),
-        }
-    }
-}
-
-/// The response does not belong to the request.
-pub(crate) const UNEXPECTED: ExchangeFault =
-    ExchangeFault::Invalid("it does not belong to the request");
-
-/// Returns a text as one short line that cannot control a terminal.
-pub(crate) fn printable(text: &str) -> String {
-    text.chars()
-        .map(|one| if one.is_control() { ' ' } else { one })
-        .take(400)
-        .collect()
 }

@@ -12,7 +12,8 @@ use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{FaultPage, FaultyVersion, ListFaults};
 
-use crate::exchange::{PeerAnswer, UNEXPECTED, printable};
+use crate::error::{UNEXPECTED, printable};
+use crate::messages::PeerAnswer;
 use crate::{Exchange, SiteError, members, tuning};
 
 /// Where the comparison of data goes on. The text is the position of that site.

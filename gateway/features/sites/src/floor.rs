@@ -10,7 +10,7 @@ use cairn_wire::metadata::{GetDelta, SharedAnnotation, SharedMember};
 use cairn_wire::sites::Batch;
 
 use crate::error::ExchangeFault;
-use crate::line::LineState;
+use crate::line_state::LineState;
 use crate::{Exchange, SiteError, documents};
 
 /// Refuses a site that has reported a level below the floor. A level of 0 is unknown: a site that is still joining sends no

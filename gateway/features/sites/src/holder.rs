@@ -15,7 +15,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::bandwidth::StoredBandwidth;
 use crate::error::ExchangeFault;
 use crate::healing::Healer;
-use crate::line::{LineState, PeerLine, SharedLines};
+use crate::line::{PeerLine, SharedLines};
+use crate::line_state::LineState;
 use crate::members::{SiteMembers, address_of};
 use crate::secrets::SiteKeys;
 use crate::{

@@ -8,14 +8,11 @@
 //!
 //! The sponsor does not know the key of the cluster that it calls, and treats it like any stranger.
 
-use std::sync::Arc;
-
 use cairn_rpc::quic::PublicKey;
 use serde::{Deserialize, Serialize};
 
-use crate::error::ExchangeFault;
 use crate::token::TokenId;
-use crate::{Exchange, SiteError, documents, offers, tuning};
+use crate::{Exchange, SiteError, documents, tuning};
 
 /// The last token of a site without an address.
 #[derive(Default, Serialize, Deserialize)]
@@ -82,24 +79,8 @@ impl Exchange {
     }
 }
 
-/// Calls the invited cluster. It ends when there is none.
-pub(crate) async fn run(exchange: Arc<Exchange>) {
-    let mut has_warned = false;
-    while let Ok(Some(addresses)) = invited(&exchange).await {
-        for address in addresses {
-            // A refusal only means that nobody has asked that gateway to join yet.
-            if let Err(ExchangeFault::Unreachable(error)) = call(&exchange, &address).await
-                && !has_warned
-            {
-                tracing::warn!(%error, "the cluster that is to join cannot be reached");
-                has_warned = true;
-            }
-        }
-        exchange.service.clock.sleep(tuning::OFFER_EVERY).await;
-    }
-}
-
-async fn invited(exchange: &Exchange) -> Result<Option<Vec<String>>, SiteError> {
+/// Returns the addresses of the cluster that is to be [called](crate::offers), until it has joined or the token has expired.
+pub(crate) async fn invited(exchange: &Exchange) -> Result<Option<Vec<String>>, SiteError> {
     let invitation: Invitation = documents::read(&exchange.service, documents::INVITATION).await?;
     if invitation.end_ms <= exchange.service.clock.wall() {
         return Ok(None);
@@ -111,16 +92,4 @@ async fn invited(exchange: &Exchange) -> Result<Option<Vec<String>>, SiteError> 
         .iter()
         .any(|row| *row.token == invitation.token);
     Ok((!is_used).then_some(invitation.addresses))
-}
-
-/// Offers a connection, and keeps it for long enough that the other end can join.
-async fn call(exchange: &Arc<Exchange>, address: &str) -> Result<(), ExchangeFault> {
-    let connection = exchange.dial(address, None).await?;
-    offers::offer(connection.as_ref(), Vec::new()).await?;
-    let clock = &exchange.service.clock;
-    let until = clock.monotonic() + tuning::OFFER_PATIENCE;
-    while connection.is_open() && clock.monotonic() < until {
-        clock.sleep(tuning::OFFER_EVERY).await;
-    }
-    Ok(())
 }

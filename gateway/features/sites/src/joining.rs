@@ -27,10 +27,10 @@ use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Inspect, Inspected, Join, Welcome};
 use prost::Message as _;
 
-use crate::error::ExchangeFault;
-use crate::exchange::{PeerAnswer, UNEXPECTED};
+use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::join_check::{self, StoreContents};
 use crate::members::{self, SiteMembers};
+use crate::messages::PeerAnswer;
 use crate::position::vector;
 use crate::{
     Exchange, SiteError, batch, floor, local_options, membership, returning, secrets, token, tuning,

@@ -9,7 +9,7 @@ use cairn_service::Service;
 use cairn_wire::metadata::{self as wire, OwedKind, OwedVersion, QueuesAnswer};
 
 use crate::SiteError;
-use crate::line::LineState;
+use crate::line_state::LineState;
 use crate::members::SiteMembers;
 
 /// The pages of owed versions that a report reads. Long rows make short pages.

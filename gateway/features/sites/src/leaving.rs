@@ -12,9 +12,9 @@ use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use futures_util::future::join_all;
 
-use crate::error::ExchangeFault;
-use crate::exchange::{PeerAnswer, UNEXPECTED};
+use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::members::{SiteMembers, address_of};
+use crate::messages::PeerAnswer;
 use crate::position::vector;
 use crate::{Exchange, SiteError, documents, tuning};
 

@@ -11,6 +11,16 @@
 //!   offers   every gateway of a site without an address calls the peers, whose `routes` call back on these connections
 //! ```
 //!
+//! Each module uses only its own layer and those below it. Many of them add methods to [`Exchange`], under the same rule.
+//!
+//! | Layer | Modules |
+//! |---|---|
+//! | Loops | `running`, `holder`, `offers`, `metrics`, `queues`, `round`, `puller`, `owed`, `audit`, `conflicts` |
+//! | Requests | `sender`, `joining`, `admission`, `leaving`, `parting`, `membership`, `sharing`, `compare`, `report` |
+//! | Steps | `healing`, `repair`, `round_transfer`, `transfer`, `contents`, `holds`, `returning`, `orders`, `faults` |
+//! | One site and its lines | `line`, `routes`, `standing`, `readiness`, `floor`, `exchange` |
+//! | State and formats | `standing_memory`, `peer_routes`, `line_state`, `documents`, `members`, `messages`, `batch`, `error` |
+//!
 //! The vector in the metadata says what a site has, and it moves only when all rows before it are merged.
 //! `docs/internals/sites.md` explains the rules.
 
@@ -41,9 +51,11 @@ mod joining;
 mod lacks;
 mod leaving;
 mod line;
+mod line_state;
 mod local_options;
 mod members;
 mod membership;
+mod messages;
 mod metrics;
 mod namesakes;
 mod offers;
@@ -51,6 +63,7 @@ mod orders;
 mod owed;
 mod pacer;
 mod parting;
+mod peer_routes;
 mod position;
 mod puller;
 mod queues;
@@ -64,10 +77,12 @@ mod room;
 mod round;
 mod round_transfer;
 mod routes;
+mod running;
 mod secrets;
 mod sender;
 mod sharing;
 mod standing;
+mod standing_memory;
 #[cfg(test)]
 mod tests;
 mod token;

@@ -4,7 +4,7 @@ use cairn_data::view::View;
 use cairn_service::heard_sites::ENCRYPT_OPTION;
 use cairn_wire::sites::LocalOption;
 
-use crate::exchange::printable;
+use crate::error::printable;
 
 /// Returns the defaults of the bootstrap file that give shared buckets and roles another meaning.
 pub(crate) fn defaults(view: &View) -> Vec<LocalOption> {

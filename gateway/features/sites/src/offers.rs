@@ -14,9 +14,9 @@ use cairn_wire::sites::{Offer, OfferAnswer};
 use futures_util::future::join_all;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::error::ExchangeFault;
-use crate::exchange::{PeerAnswer, UNEXPECTED, encoded};
+use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::members::{self, SiteMembers};
+use crate::messages::{PeerAnswer, encoded};
 use crate::position::vector;
 use crate::{Exchange, invitation, tuning};
 
@@ -75,7 +75,7 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
                 }
             }
             if members.own.addresses.is_empty() && inviting.is_empty() {
-                inviting.spawn(invitation::run(Arc::clone(&exchange)));
+                inviting.spawn(call_invited(Arc::clone(&exchange)));
             }
         }
         tokio::select! {
@@ -86,8 +86,38 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
     }
 }
 
+/// Calls the invited cluster. It ends when there is none.
+async fn call_invited(exchange: Arc<Exchange>) {
+    let mut has_warned = false;
+    while let Ok(Some(addresses)) = invitation::invited(&exchange).await {
+        for address in addresses {
+            // A refusal only means that nobody has asked that gateway to join yet.
+            if let Err(ExchangeFault::Unreachable(error)) =
+                offer_to_invited(&exchange, &address).await
+                && !has_warned
+            {
+                tracing::warn!(%error, "the cluster that is to join cannot be reached");
+                has_warned = true;
+            }
+        }
+        exchange.service.clock.sleep(tuning::OFFER_EVERY).await;
+    }
+}
+
+/// Offers a connection, and keeps it for long enough that the other end can join.
+async fn offer_to_invited(exchange: &Arc<Exchange>, address: &str) -> Result<(), ExchangeFault> {
+    let connection = exchange.dial(address, None).await?;
+    offer(connection.as_ref(), Vec::new()).await?;
+    let clock = &exchange.service.clock;
+    let until = clock.monotonic() + tuning::OFFER_PATIENCE;
+    while connection.is_open() && clock.monotonic() < until {
+        clock.sleep(tuning::OFFER_EVERY).await;
+    }
+    Ok(())
+}
+
 /// Lets the other end call back on a connection, unless it is one of the gateways that are `connected` already.
-pub(crate) async fn offer(
+async fn offer(
     connection: &dyn SiteConnection,
     connected: Vec<String>,
 ) -> Result<OfferAnswer, ExchangeFault> {

@@ -7,7 +7,7 @@ use cairn_service::Service;
 use cairn_wire::sites::RepairOrder;
 use serde::{Deserialize, Serialize};
 
-use crate::line::LineState;
+use crate::line_state::LineState;
 use crate::{Exchange, SiteError, documents, tuning};
 
 #[derive(Default, Serialize, Deserialize)]

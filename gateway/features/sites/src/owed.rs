@@ -11,8 +11,7 @@ use cairn_world::lock;
 use futures_util::future::join_all;
 
 use crate::contents::ChunkTurns;
-use crate::error::ExchangeFault;
-use crate::exchange::{UNEXPECTED, printable};
+use crate::error::{ExchangeFault, UNEXPECTED, printable};
 use crate::line::PeerLine;
 use crate::round_transfer::path_of;
 use crate::transfer::{self, CurrentVersion};

@@ -17,8 +17,7 @@ use cairn_wire::metadata::{
 use cairn_world::lock;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
-use crate::error::ExchangeFault;
-use crate::exchange::UNEXPECTED;
+use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::line::PeerLine;
 use crate::position::{self, PullPosition, vector};
 use crate::{entries, returning, transfer, tuning};
@@ -336,20 +335,6 @@ impl InboxWriter<'_> {
             }
         }
         Ok(pages)
-    }
-}
-
-/// A bucket as all sites name it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct OwnedBucket {
-    pub(crate) name: String,
-    pub(crate) owner: String,
-}
-
-pub(crate) fn bucket_of(version: &SharedVersion) -> OwnedBucket {
-    OwnedBucket {
-        name: version.bucket.clone(),
-        owner: version.bucket_owner.clone(),
     }
 }
 

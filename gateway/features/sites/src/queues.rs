@@ -10,8 +10,7 @@ use cairn_world::lock;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::error::ExchangeFault;
-use crate::line::PeerLine;
-use crate::puller::OwnedBucket;
+use crate::line::{OwnedBucket, PeerLine};
 use crate::{round, tuning};
 
 struct QueueTasks {

@@ -6,10 +6,9 @@ use cairn_api::sites::State;
 use cairn_boxed::boxed;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::{GetSiteProgress, SiteProgress};
-use cairn_world::lock;
 
-use crate::line::LineState;
-use crate::{Exchange, SiteStanding, documents};
+use crate::line_state::LineState;
+use crate::{Exchange, documents};
 
 impl Exchange {
     /// Reads the state of this cluster among the sites.
@@ -70,40 +69,5 @@ impl Exchange {
             return Err(S3Error::because(Code::ServiceUnavailable, message));
         }
         Ok(())
-    }
-
-    /// Notices what other gateways have done or learnt.
-    pub(crate) async fn watch_state(&self) {
-        let status = self.service.tasks.task("site-state");
-        lock(&self.memory).is_watched = true;
-        let mut before = SiteStanding::default();
-        loop {
-            let standing = self.standing().await;
-            status.end_with(&standing);
-            match standing {
-                Ok(standing) => {
-                    log_change(&before, &standing);
-                    if standing.state != State::Alone {
-                        self.is_site.notify_one();
-                    }
-                    before = standing;
-                }
-                Err(error) => tracing::debug!(%error, "the state of the site cannot be read now"),
-            }
-            self.service.clock.next_round(self.pause_of_looks()).await;
-        }
-    }
-}
-
-fn log_change(before: &SiteStanding, now: &SiteStanding) {
-    match (&before.cut_off, &now.cut_off) {
-        (None, Some(why)) => tracing::warn!("{why}"),
-        (Some(_), None) => tracing::info!("this store is no longer cut off from other sites"),
-        (None, None) | (Some(_), Some(_)) => {}
-    }
-    match (before.unready, now.unready) {
-        (None, Some(why)) => tracing::info!("not ready: {why}"),
-        (Some(_), None) => tracing::info!("this site no longer waits for other sites"),
-        (None, None) | (Some(_), Some(_)) => {}
     }
 }

@@ -8,15 +8,13 @@ use std::sync::Arc;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Stamp, Vector};
 use cairn_wire::metadata::shared_row::Row;
-use cairn_wire::metadata::{GetDelta, GetDigest, GetSiteProgress, SiteDelta};
+use cairn_wire::metadata::{GetDelta, GetDigest, GetSiteProgress, SharedVersion, SiteDelta};
 use cairn_wire::sites::RepairOrder;
 
 use crate::contents::has_chunks;
-use crate::error::ExchangeFault;
-use crate::exchange::UNEXPECTED;
-use crate::line::PeerLine;
+use crate::error::{ExchangeFault, UNEXPECTED};
+use crate::line::{OwnedBucket, PeerLine};
 use crate::position::{self, vector};
-use crate::puller::{OwnedBucket, bucket_of};
 use crate::{entries, transfer, tuning};
 
 struct RepairPass<'a> {
@@ -58,6 +56,13 @@ pub(crate) async fn read_again(line: &Arc<PeerLine>, orders: &[&RepairOrder]) {
         }
     }
     tracing::info!(site = line.peer.name, "all rows of a site were read again");
+}
+
+fn bucket_of(version: &SharedVersion) -> OwnedBucket {
+    OwnedBucket {
+        name: version.bucket.clone(),
+        owner: version.bucket_owner.clone(),
+    }
 }
 
 fn stamp(bytes: &[u8]) -> Stamp {

@@ -8,7 +8,7 @@ use cairn_wire::sites::RepairOrder;
 
 use crate::bandwidth::StoredBandwidth;
 use crate::lacks::{self, OwedList};
-use crate::line::LineState;
+use crate::line_state::LineState;
 use crate::members::{self, SiteMembers};
 use crate::{Exchange, SiteError, documents, floor, orders, restrictions, tuning};
 

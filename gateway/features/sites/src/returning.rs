@@ -9,8 +9,7 @@ use cairn_wire::metadata::{
 use futures_util::future::try_join_all;
 use prost::Message as _;
 
-use crate::error::ExchangeFault;
-use crate::exchange::UNEXPECTED;
+use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::line::PeerLine;
 use crate::{entries, tuning};
 

@@ -12,8 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::contents::ChunkTurns;
-use crate::error::ExchangeFault;
-use crate::exchange::printable;
+use crate::error::{ExchangeFault, printable};
 use crate::holds::RoundHold;
 use crate::line::PeerLine;
 use crate::round_transfer::{RoundTransfer, RowFault, SenderDuty};
@@ -63,7 +62,7 @@ struct RoundWorker {
     failures: u32,
     /// When the peer has first failed to read a chunk of the round.
     failing_since: Option<Duration>,
-    /// [`LineState::contact_ms`](crate::line::LineState) when the peer could not be reached for a chunk.
+    /// [`LineState::contact_ms`](crate::line_state::LineState) when the peer could not be reached for a chunk.
     unreachable_at: Option<u64>,
     /// What this task has reported as its problem.
     stuck: Mutex<Option<String>>,

@@ -11,8 +11,7 @@ use cairn_wire::metadata::change_rounds::Step;
 use cairn_wire::metadata::{AttachContent, Content, QueueName, SharedVersion, WantedRow};
 
 use crate::contents::{ChunkTurns, PeerContents};
-use crate::error::ExchangeFault;
-use crate::exchange::UNEXPECTED;
+use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::line::PeerLine;
 use crate::transfer::CurrentVersion;
 use crate::{entries, tuning};

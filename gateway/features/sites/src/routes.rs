@@ -4,73 +4,25 @@
 //! 2. its addresses;
 //! 3. a third site that relays the call, if this one has no address either.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
-
 use bytes::Bytes;
 use cairn_rpc::quic::PublicKey;
-use cairn_rpc::sites::{SiteAddress, SiteCaller, SiteConnection, Unreachable};
+use cairn_rpc::sites::{SiteAddress, SiteCaller, Unreachable};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::SharedMember;
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::{Offer, OfferAnswer, Relay};
-use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ExchangeFault;
-use crate::exchange::{PeerAnswer, encoded};
 use crate::members::{self, SiteMembers};
+use crate::messages::{PeerAnswer, encoded};
 use crate::{Exchange, documents, tuning};
-
-/// What a gateway knows of the ways to other sites. Strangers get no entry.
-#[derive(Debug, Default)]
-pub(crate) struct PeerRoutes(Mutex<BTreeMap<PublicKey, Route>>);
-
-#[derive(Debug, Default)]
-struct Route {
-    /// The connection of the last offer, which is the one most likely to work.
-    offered: Option<Arc<dyn SiteConnection>>,
-    /// Until this time, offers are accepted although this cluster is no site.
-    sponsor_until: Duration,
-    /// When this gateway may ask for a connection again.
-    next_wish: Duration,
-    /// The name of the site that has relayed the last call.
-    relay: Option<String>,
-}
 
 /// A gateway that lacks a connection of a peer. The gateways that have one tell the peer.
 #[derive(Default, Serialize, Deserialize)]
 struct Wish {
     gateway: String,
     time_ms: u64,
-}
-
-impl PeerRoutes {
-    fn change<T>(&self, key: PublicKey, change: impl FnOnce(&mut Route) -> T) -> T {
-        change(lock(&self.0).entry(key).or_default())
-    }
-
-    /// Returns the open connection on which a site can be called back.
-    pub(crate) fn offered_by(&self, key: PublicKey) -> Option<Arc<dyn SiteConnection>> {
-        let offered = lock(&self.0).get(&key)?.offered.clone();
-        offered.filter(|connection| connection.is_open())
-    }
-
-    /// Returns the name of the site that has relayed the last call to another one.
-    pub(crate) fn relay_to(&self, key: PublicKey) -> Option<String> {
-        lock(&self.0).get(&key)?.relay.clone()
-    }
-
-    pub(crate) fn expect_sponsor(&self, key: PublicKey, until: Duration) {
-        self.change(key, |route| route.sponsor_until = until);
-    }
-
-    pub(crate) fn is_sponsor(&self, key: PublicKey, now: Duration) -> bool {
-        lock(&self.0)
-            .get(&key)
-            .is_some_and(|route| now < route.sponsor_until)
-    }
 }
 
 impl Exchange {
@@ -152,13 +104,12 @@ impl Exchange {
                     failures.push(format!("through {}: {why}", relay.name))
                 }
                 outcome => {
-                    self.routes
-                        .change(key, |route| route.relay = Some(relay.name.clone()));
+                    self.routes.note_relay(key, Some(relay.name.clone()));
                     return outcome;
                 }
             }
         }
-        self.routes.change(key, |route| route.relay = None);
+        self.routes.note_relay(key, None);
         if failures.is_empty() {
             failures.push("no site has an address; `cairn site address` gives one".to_owned());
         }
@@ -168,13 +119,7 @@ impl Exchange {
     /// Asks a site for a connection to this gateway, in case it has one to another.
     async fn wish_for(&self, key: PublicKey) {
         let now = self.service.clock.monotonic();
-        let is_due = self.routes.change(key, |route| {
-            let is_due = now >= route.next_wish;
-            if is_due {
-                route.next_wish = now + tuning::RENEW;
-            }
-            is_due
-        });
+        let is_due = self.routes.take_wish(key, now);
         let wish = Wish {
             gateway: self.name.clone(),
             time_ms: self.service.clock.wall(),
@@ -187,11 +132,10 @@ impl Exchange {
 
     /// Notes that a member or the sponsor can be called back on its connection.
     pub(crate) async fn accept_offer(&self, caller: SiteCaller, offer: &Offer) -> OfferAnswer {
-        if !offer.connected.contains(&self.name) {
-            self.routes
-                .change(caller.key, |route| route.offered = Some(caller.connection));
-        }
         let name = documents::of_wish(members::number_of(caller.key));
+        if !offer.connected.contains(&self.name) {
+            self.routes.note_offer(caller);
+        }
         let wish: Wish = documents::read(&self.service, &name)
             .await
             .unwrap_or_default();

@@ -6,7 +6,10 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_FLOOR;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
-use cairn_rpc::sites::{Priority, SiteCaller, SiteResponse, SiteServer};
+use cairn_rpc::quic::{self, PublicKey};
+use cairn_rpc::sites::{
+    Priority, SiteCaller, SiteConnection, SiteResponse, SiteServer, SiteTunnel,
+};
 use cairn_service::chunks::HAS_BEEN_DELETED;
 use cairn_wire::Codec as _;
 use cairn_wire::frame::FrameType;
@@ -19,15 +22,13 @@ use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Batch, Held, Probe, ReadPiece, Relay, Request, Response, SiteNotes};
 use prost::Message as _;
 
-use crate::error::ExchangeFault;
-use crate::exchange::encoded;
-use crate::line::LineState;
+use crate::error::{ExchangeFault, REMOVED};
+use crate::line_state::LineState;
 use crate::members::{SiteMembers, address_of};
+use crate::messages::encoded;
 use crate::secrets::SiteKeys;
 use crate::{Exchange, SiteError, batch, documents, entries, failover, orders, position, tuning};
 
-/// The refusal by which a site learns of its removal. All releases must use these words.
-pub(crate) const REMOVED: &str = "the caller was removed from the sites";
 const UNKNOWN: &str = "the request is unknown; the site may need an upgrade";
 
 pub(crate) struct PeerServer {
@@ -372,6 +373,37 @@ impl PeerServer {
                 }
                 None => return Ok(deltas),
             };
+        }
+    }
+}
+
+impl Exchange {
+    pub(crate) fn server(self: &Arc<Self>) -> Arc<PeerServer> {
+        let exchange = Arc::clone(self);
+        Arc::new(PeerServer { exchange })
+    }
+
+    /// Opens a connection on which this gateway answers calls too.
+    pub(crate) async fn dial(
+        self: &Arc<Self>,
+        address: &str,
+        key: Option<PublicKey>,
+    ) -> Result<Box<dyn SiteConnection>, ExchangeFault> {
+        let own = self.key().await?;
+        Ok(self
+            .network()?
+            .dial(own, address, key, self.server())
+            .await?)
+    }
+
+    /// Answers the site at the other end of a tunnel, until the tunnel ends.
+    #[boxed]
+    pub async fn serve_tunnel(self: &Arc<Self>, tunnel: SiteTunnel) {
+        // The caller tries again, and may then reach a gateway that has its metadata.
+        let Ok(own) = self.key().await else { return };
+        let clock = Arc::clone(&self.service.clock);
+        if let Err(error) = quic::serve_tunnel(tunnel, own, self.server(), clock).await {
+            tracing::error!(%error, "this gateway does not answer other sites on its S3 port");
         }
     }
 }

@@ -9,9 +9,9 @@ use cairn_objects::S3Error;
 use cairn_wire::metadata::{self as wire, Fitness, SiteProgress};
 use cairn_world::lock;
 
-use crate::absence::{Comeback, Moment, Obstacle, STANDSTILL_MS};
-use crate::line::LineState;
-use crate::{Exchange, documents, members, tuning};
+use crate::absence::{Moment, Obstacle};
+use crate::line_state::LineState;
+use crate::{Exchange, documents, tuning};
 
 /// How often a site looks at its lines just after its return, so that a restart does not cost seconds.
 const LOOK_SOON: Duration = Duration::from_millis(250);
@@ -20,12 +20,7 @@ const STATUS_PATIENCE: Duration = Duration::from_millis(500);
 const HEARD_MS: u64 = 2_000;
 /// How long a failed health check counts for the peers.
 const UNABLE_FOR: Duration = Duration::from_secs(15);
-/// How long an unknown site must have called. A sponsor calls a joining cluster a moment before that is a site.
-const CALLS_AT_LEAST: Duration = Duration::from_secs(10);
-/// How long its last call counts.
-const CALL_VALID: Duration = Duration::from_secs(60);
 
-const CALLED_AS_OTHER: &str = "a site keeps calling this address and expects another store here, so nothing is replicated. Check that the disks are mounted. If the old store is lost, remove it at that site with `cairn site remove`, and run `cairn site join` here with a new token";
 const CATCHES_UP: &str = "this site was down, and may lack changes of the other sites";
 const MERGES: &str = "this site is finishing a merge that was interrupted";
 const JOINS_AGAIN: &str = "this store is joining its sites again, and has not caught up with them";
@@ -41,66 +36,6 @@ pub struct SiteStanding {
     pub unready: Option<&'static str>,
     /// Why the state or the options of this cluster keep it from replicating, with the remedy.
     pub cut_off: Option<String>,
-}
-
-/// What a gateway remembers about its site. Times are those of the monotonic clock.
-#[derive(Debug, Default)]
-pub(crate) struct StandingMemory {
-    /// The first and the last successful look.
-    looks: Option<(Duration, Moment)>,
-    /// Whether a task looks regularly, so that a long pause means a standstill.
-    pub(crate) is_watched: bool,
-    comeback: Option<Comeback>,
-    ready_since: Option<Duration>,
-    /// The last health check at which the gateway could not serve.
-    unable_at: Option<Duration>,
-    caller: Option<UnknownCaller>,
-}
-
-/// A site that pulls from this cluster, which does not know it. Anybody can pretend that, so it only causes a warning.
-#[derive(Clone, Copy, Debug)]
-struct UnknownCaller {
-    /// `None` if the caller has refused the key of this store.
-    member: Option<u32>,
-    first: Duration,
-    last: Duration,
-}
-
-impl StandingMemory {
-    fn begin_comeback(
-        &mut self,
-        now: Moment,
-        lines: &BTreeMap<u32, LineState>,
-        progress: &SiteProgress,
-    ) {
-        let was_down = match self.looks {
-            None => true,
-            // The site has gone on without this gateway if another one has stored the lines.
-            Some((_, last)) if self.is_watched && now.follows_standstill(last) => {
-                lines.values().any(|line| {
-                    line.resumed_ms > last.wall_ms || line.stored_ms + STANDSTILL_MS < now.wall_ms
-                })
-            }
-            Some(_) => false,
-        };
-        if was_down {
-            self.comeback = Some(Comeback::new(now, lines, &progress.merging));
-            self.ready_since = None;
-        }
-    }
-
-    fn caller_warning(&self, now: Duration) -> Option<String> {
-        let caller = self.caller?;
-        (caller.last >= caller.first + CALLS_AT_LEAST && now < caller.last + CALL_VALID).then(|| {
-            let Some(member) = caller.member else {
-                return CALLED_AS_OTHER.to_owned();
-            };
-            format!(
-                "the site with the ID {} keeps calling this store as its peer, but this store does not know it, so nothing is replicated. This store may have been restored from an older backup. Remove it at that site with `cairn site remove`, and run `cairn site join` here with a new token",
-                members::id(member)
-            )
-        })
-    }
 }
 
 impl Exchange {
@@ -262,15 +197,7 @@ impl Exchange {
     /// Notes that a site which this cluster does not know has asked for its changes.
     pub(crate) fn note_unknown_caller(&self, member: Option<u32>) {
         let now = self.service.clock.monotonic();
-        let mut memory = lock(&self.memory);
-        let recent = memory
-            .caller
-            .filter(|caller| now < caller.last + CALL_VALID);
-        memory.caller = Some(UnknownCaller {
-            member,
-            first: recent.map_or(now, |caller| caller.first),
-            last: now,
-        });
+        lock(&self.memory).note_caller(member, now);
     }
 
     /// Returns the pause before the state of the lines is stored and read again.
@@ -286,5 +213,40 @@ impl Exchange {
         } else {
             tuning::RENEW
         }
+    }
+
+    /// Notices what other gateways have done or learnt.
+    pub(crate) async fn watch_state(&self) {
+        let status = self.service.tasks.task("site-state");
+        lock(&self.memory).is_watched = true;
+        let mut before = SiteStanding::default();
+        loop {
+            let standing = self.standing().await;
+            status.end_with(&standing);
+            match standing {
+                Ok(standing) => {
+                    log_change(&before, &standing);
+                    if standing.state != State::Alone {
+                        self.is_site.notify_one();
+                    }
+                    before = standing;
+                }
+                Err(error) => tracing::debug!(%error, "the state of the site cannot be read now"),
+            }
+            self.service.clock.next_round(self.pause_of_looks()).await;
+        }
+    }
+}
+
+fn log_change(before: &SiteStanding, now: &SiteStanding) {
+    match (&before.cut_off, &now.cut_off) {
+        (None, Some(why)) => tracing::warn!("{why}"),
+        (Some(_), None) => tracing::info!("this store is no longer cut off from other sites"),
+        (None, None) | (Some(_), Some(_)) => {}
+    }
+    match (before.unready, now.unready) {
+        (None, Some(why)) => tracing::info!("not ready: {why}"),
+        (Some(_), None) => tracing::info!("this site no longer waits for other sites"),
+        (None, None) | (Some(_), Some(_)) => {}
     }
 }

@@ -9,11 +9,9 @@ use cairn_wire::metadata::{
 use futures_util::future::join_all;
 
 use crate::contents::{ChunkTurns, PeerContents, has_chunks};
-use crate::entries;
-use crate::error::ExchangeFault;
-use crate::exchange::UNEXPECTED;
+use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::line::PeerLine;
-use crate::position;
+use crate::{entries, position};
 
 /// Returns what this site needs in order to merge versions.
 pub(crate) async fn examine(

@@ -13,9 +13,9 @@ use cairn_wire::sites::{FindChunks, FoundChunks, ReadPiece};
 use cairn_world::lock;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
-use crate::error::ExchangeFault;
-use crate::exchange::{PeerAnswer, UNEXPECTED};
+use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::line::PeerLine;
+use crate::messages::PeerAnswer;
 
 const PIECES_AT_ONCE: usize = 8;
 /// For how long a peer that is down is left out, because each call waits for a timeout.
