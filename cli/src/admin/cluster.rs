@@ -7,7 +7,7 @@ use cairn_api::cluster::{
     Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, DiskDeparture, DiskKindSetting,
     Node, NodeLoss,
 };
-use cairn_api::states::{BuildState, DiskRollback, DiskTrouble, HealthState};
+use cairn_api::states::{BuildState, DiskRollback, DiskTrouble, HealthState, NodeRole};
 use cairn_placement::amounts::size;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -282,7 +282,7 @@ fn roles(node: &Node) -> String {
     if node.roles.is_empty() {
         "lost".to_owned()
     } else {
-        node.roles.join("+")
+        node.role_names()
     }
 }
 
@@ -321,7 +321,7 @@ fn capacity_lines(capacity: &Capacity) -> Vec<String> {
 /// A metadata node that has just started calls no node missing for ten seconds. That is when an operator who upgrades
 /// a cluster decides whether the next node may stop.
 fn not_heard_yet(node: &Node) -> Option<String> {
-    let has_disks = node.roles.iter().any(|role| role == "storage");
+    let has_disks = node.roles.contains(&NodeRole::Storage);
     (has_disks && node.silent_ms.is_none()).then(|| {
         format!(
             "WARNING: not heard of yet: {}. It is starting or missing.",

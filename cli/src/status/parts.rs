@@ -162,7 +162,7 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
     let role = match (node.leads, node.votes) {
         (true, _) => "leader".to_owned(),
         (false, true) => "voter".to_owned(),
-        (false, false) => node.roles.join("+"),
+        (false, false) => node.role_names(),
     };
     let version = node
         .build

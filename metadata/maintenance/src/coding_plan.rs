@@ -135,7 +135,8 @@ impl PlanFacts {
             rule.domain.clone_from(&asked.domain);
         }
         rule.kind = asked.kind.unwrap_or(rule.kind);
-        let level = DomainLevel::from_name(&rule.domain)
+        let level = rule
+            .level()
             .ok_or("the failure domain is disk, node or zone")?;
         let mut view = placement::candidates_for(&self.cluster, &rule);
         view.retain(|one| one.weight > 0);

@@ -110,12 +110,7 @@ pub(super) fn encode(cluster: &ClusterAnswer, table: &PartitionTable) -> Option<
 #[must_use]
 pub fn class(cluster: &ClusterAnswer) -> Option<(Coding, DomainLevel)> {
     let class = cluster.classes.first()?;
-    let coding = class.coding?.read()?;
-    let level = match class.domain.as_str() {
-        "" => DomainLevel::Disk,
-        name => DomainLevel::from_name(name)?,
-    };
-    Some((coding, level))
+    Some((class.coding?.read()?, class.level()?))
 }
 
 /// The disks of the cluster, weighted by their usable room. A disk that leaves or is absent has weight 0.
@@ -153,7 +148,7 @@ pub(super) fn candidates_for(cluster: &ClusterAnswer, rule: &PoolRule) -> Vec<Ca
 /// How a rule keeps shards apart. `None` if this build does not know its failure domain.
 pub(super) fn spread(rule: &PoolRule) -> Option<ShardSpread> {
     Some(ShardSpread {
-        level: DomainLevel::from_name(&rule.domain)?,
+        level: rule.level()?,
         per_domain: rule.most_shards(),
     })
 }

@@ -206,7 +206,7 @@ impl ProtectionFacts<'_> {
         let count = || {
             let standard = pools.rule(pools.of_class(STANDARD)?.pool)?;
             let losses = pools.rule(pool)?.losses(usize::try_from(disks).ok()?);
-            i32::try_from(losses.of(&standard.domain)).ok()
+            i32::try_from(losses.of(standard.level())).ok()
         };
         count().unwrap_or(disks)
     }

@@ -76,7 +76,7 @@ pub fn init(
     let class = StorageClass {
         name: "STANDARD".into(),
         coding: Some(coding.into()),
-        domain: "disk".into(),
+        domain: DomainLevel::Disk.name().into(),
     };
     Ok(InitCluster {
         cluster: Bytes::copy_from_slice(&directories.cluster),

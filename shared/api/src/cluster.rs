@@ -5,7 +5,10 @@ use utoipa::ToSchema;
 
 use crate::backups::BackupStatus;
 use crate::repair::Repair;
-use crate::states::{BuildState, DiskLeaving, DiskRollback, DiskTrouble, ProcessState};
+use crate::states::{
+    BuildState, ClusterFaultKind, DiskLeaving, DiskRollback, DiskTrouble, FailingPart, NodeRole,
+    ProcessState,
+};
 
 /// The cluster, with the state of its backups and sites.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -76,7 +79,8 @@ pub struct ClusterFault {
     /// Its address. It is empty for a gateway and for a single server.
     pub address: String,
     /// Such as `shard-disk`, `metadata-disk`, `link`, `clock` or `resource`. Later releases may add kinds.
-    pub kind: String,
+    #[schema(value_type = String)]
+    pub kind: ClusterFaultKind,
     /// The directory, the peer or the resource.
     pub part: String,
     /// What was observed.
@@ -110,7 +114,8 @@ pub struct Node {
     /// The zone.
     pub zone: String,
     /// `gateway`, `storage` and `metadata`. A lost node has none.
-    pub roles: Vec<String>,
+    #[schema(value_type = Vec<String>)]
+    pub roles: Vec<NodeRole>,
     /// Whether the node is a voter.
     pub votes: bool,
     /// Whether the node is the leader.
@@ -221,7 +226,8 @@ pub struct Survival {
 pub struct Tolerance {
     /// What fails: `disk`, `machine` or `zone`. It is `directory` if directories share a device, and `node` if all nodes share
     /// a machine.
-    pub part: String,
+    #[schema(value_type = String)]
+    pub part: FailingPart,
     /// The failures after which every object can be read. Null if some data cannot be read now.
     pub reads: Option<usize>,
     /// The failures after which all storage classes also take uploads. Null if uploads may fail now.

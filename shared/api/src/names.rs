@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use cairn_model::limits::NODE_SILENT_MS;
 
 use crate::cluster::{Cluster, Disk, Node};
+use crate::states::NodeRole;
 
 /// The names of all machines and disks.
 #[derive(Debug)]
@@ -121,10 +122,16 @@ impl Cluster {
 }
 
 impl Node {
+    /// The roles, such as `storage+metadata`.
+    pub fn role_names(&self) -> String {
+        let names: Vec<&str> = self.roles.iter().map(NodeRole::name).collect();
+        names.join("+")
+    }
+
     /// Whether the node has stopped reporting, or has disks and has not reported yet.
     pub fn is_offline(&self) -> bool {
         self.silent_ms.map_or_else(
-            || self.roles.iter().any(|role| role == "storage"),
+            || self.roles.contains(&NodeRole::Storage),
             |silent| silent > NODE_SILENT_MS,
         )
     }

@@ -1,4 +1,4 @@
-//! The states in responses to which a later release may add.
+//! The states and kinds in responses to which a later release may add.
 //!
 //! A state that this release does not know keeps its text, so that the command line can show it. The fields are plain strings
 //! in the OpenAPI description, so that generated clients accept such states too.
@@ -180,6 +180,41 @@ states! {
         Suspended = "suspended",
         /// Its time has run out.
         Expired = "expired",
+    }
+
+    /// What a node does in its cluster.
+    enum NodeRole {
+        Gateway = "gateway",
+        Storage = "storage",
+        Metadata = "metadata",
+    }
+
+    /// The part whose failures the tolerance counts.
+    #[derive(Default)]
+    enum FailingPart {
+        /// Directories share a device.
+        Directory = "directory",
+        #[default]
+        Disk = "disk",
+        /// All nodes share a machine.
+        Node = "node",
+        Machine = "machine",
+        Zone = "zone",
+    }
+
+    /// The `cairn_world::FaultKind` that a process has reported, which may run a later release.
+    enum ClusterFaultKind {
+        Clock = "clock",
+        Resource = "resource",
+        Variable = "variable",
+        Ldap = "ldap",
+        OpenId = "openid",
+        MetadataDisk = "metadata-disk",
+        ShardDisk = "shard-disk",
+        Link = "link",
+        SlowPeer = "slow-peer",
+        Import = "import",
+        Credentials = "credentials",
     }
 }
 

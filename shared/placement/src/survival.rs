@@ -1,7 +1,7 @@
 //! Says what a store survives, in the same words at every start, in `cairn admin cluster`, `cairn doctor` and the
 //! console.
 
-use cairn_model::{Coding, limits};
+use cairn_model::{Coding, DomainLevel, limits};
 
 /// The only obstacle of a repair that is part of every move, and so needs no attention.
 pub const MOVES_AWAIT_UPLOADS: &str =
@@ -21,12 +21,11 @@ pub enum Part {
 }
 
 impl Part {
-    /// Returns the part for the name of a failure domain.
-    #[must_use]
-    pub fn named(domain: &str, is_server: bool) -> Self {
-        match domain {
-            "node" => Self::Node,
-            "zone" => Self::Zone,
+    /// Returns the part for a level of failure domains. An unknown level counts as that of disks.
+    pub fn of(level: Option<DomainLevel>, is_server: bool) -> Self {
+        match level {
+            Some(DomainLevel::Node) => Self::Node,
+            Some(DomainLevel::Zone) => Self::Zone,
             _ if is_server => Self::Directory,
             _ => Self::Disk,
         }

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use cairn_model::incarnation::{index_of, partition_number, pool_of};
-use cairn_model::{Coding, Incarnation};
+use cairn_model::{Coding, DomainLevel, Incarnation};
 
 use crate::metadata::{
     self as wire, Chunk, ClusterAnswer, DiskKind, PartitionRow, Pool, PoolRule, PoolUse,
@@ -56,18 +56,32 @@ pub struct SurvivedLosses {
 }
 
 impl SurvivedLosses {
-    /// The number for the failure domain with this name.
-    #[must_use]
-    pub fn of(self, domain: &str) -> usize {
-        match domain {
-            "zone" => self.zones,
-            "node" => self.nodes,
-            _ => self.disks,
+    /// The number for a level. An unknown level guarantees only separate disks.
+    pub fn of(self, level: Option<DomainLevel>) -> usize {
+        match level {
+            Some(DomainLevel::Zone) => self.zones,
+            Some(DomainLevel::Node) => self.nodes,
+            Some(DomainLevel::Disk) | None => self.disks,
+        }
+    }
+}
+
+impl StorageClass {
+    /// The level of the failure domains, if this release knows it.
+    pub fn level(&self) -> Option<DomainLevel> {
+        match self.domain.as_str() {
+            "" => Some(DomainLevel::Disk),
+            name => DomainLevel::from_name(name),
         }
     }
 }
 
 impl PoolRule {
+    /// The level of the failure domains, if this release knows it.
+    pub fn level(&self) -> Option<DomainLevel> {
+        DomainLevel::from_name(&self.domain)
+    }
+
     /// The most shards of a chunk in one failure domain.
     #[must_use]
     pub fn most_shards(&self) -> usize {
@@ -78,14 +92,14 @@ impl PoolRule {
     #[must_use]
     pub fn losses(&self, spare: usize) -> SurvivedLosses {
         let domains = spare / self.most_shards();
-        let is_zone = self.domain == "zone";
+        let (zones, nodes) = match self.level() {
+            Some(DomainLevel::Zone) => (domains, domains),
+            Some(DomainLevel::Node) => (0, domains),
+            Some(DomainLevel::Disk) | None => (0, 0),
+        };
         SurvivedLosses {
-            zones: if is_zone { domains } else { 0 },
-            nodes: if is_zone || self.domain == "node" {
-                domains
-            } else {
-                0
-            },
+            zones,
+            nodes,
             disks: spare,
         }
     }
@@ -156,7 +170,7 @@ impl<'a> PoolSet<'a> {
         });
         let domain = Some(standard.domain.as_str()).filter(|name| !name.is_empty());
         let rule = PoolRule {
-            domain: domain.unwrap_or("disk").to_owned(),
+            domain: domain.unwrap_or(DomainLevel::Disk.name()).to_owned(),
             shards_per_domain: 1,
             kind: DiskKind::Any.into(),
         };

@@ -6,7 +6,8 @@ use cairn_api::backups::{BackupStatus, BackupTargetStatus};
 use cairn_api::cluster::{Cluster, ClusterFault, ClusterOverview, Disk, Node};
 use cairn_api::names::PartNames;
 pub(crate) use cairn_api::shell_word;
-use cairn_api::states::{DiskLeaving, DiskRollback, DiskTrouble, JobState, RebuildState};
+use cairn_api::states::ClusterFaultKind::{self, MetadataDisk, ShardDisk};
+use cairn_api::states::{DiskLeaving, DiskRollback, DiskTrouble, JobState, NodeRole, RebuildState};
 use cairn_api::status::Severity::{Critical, Notice, Warning};
 use cairn_api::status::{Problem, ProblemKind, sentence};
 use cairn_placement::Survival;
@@ -64,7 +65,7 @@ impl NamedCluster<'_> {
     fn is_missed(&self, node: &Node) -> bool {
         !self.cluster.is_single_server()
             && node.is_offline()
-            && node.roles.iter().any(|role| role != "gateway")
+            && node.roles.iter().any(|role| *role != NodeRole::Gateway)
     }
 
     /// What happens to the data of an offline disk or node.
@@ -221,16 +222,21 @@ impl NamedCluster<'_> {
     }
 
     /// The fault of this kind in a directory of a node.
-    fn fault_at(&self, kind: &str, node: &str, path: Option<&str>) -> Option<&ClusterFault> {
+    fn fault_at(
+        &self,
+        kind: &ClusterFaultKind,
+        node: &str,
+        path: Option<&str>,
+    ) -> Option<&ClusterFault> {
         let mut faults = self.cluster.faults.iter();
         faults.find(|fault| {
-            fault.kind == kind && fault.node == node && Some(fault.part.as_str()) == path
+            fault.kind == *kind && fault.node == node && Some(fault.part.as_str()) == path
         })
     }
 
     /// What the failure of a directory means for the metadata. A missing copy needs no remedy besides that of the disk.
     fn metadata_fault(&self, node: &str, path: Option<&str>) -> String {
-        match self.fault_at("metadata-disk", node, path) {
+        match self.fault_at(&MetadataDisk, node, path) {
             None => String::new(),
             Some(fault) if lacks_only_copy(fault) => {
                 sentence(fault.problem.split(": ").next().unwrap_or_default())
@@ -242,7 +248,7 @@ impl NamedCluster<'_> {
     /// Whether another problem about the same directory includes this fault.
     fn is_included(&self, fault: &ClusterFault) -> bool {
         let path = Some(fault.part.as_str());
-        let is_metadata = fault.kind == "metadata-disk";
+        let is_metadata = fault.kind == MetadataDisk;
         let has_problem = |disk: &Disk| match disk.leaving {
             _ if disk.ready != Some(false) || disk.node != fault.node || disk.path() != path => {
                 false
@@ -261,7 +267,7 @@ impl NamedCluster<'_> {
                 && disk.partitions > 0
         };
         let has_shard_fault = is_metadata
-            && self.fault_at("shard-disk", &fault.node, path).is_some()
+            && self.fault_at(&ShardDisk, &fault.node, path).is_some()
             && !self.cluster.disks.iter().any(is_under_lost_disk);
         has_shard_fault || self.cluster.disks.iter().any(has_problem)
     }
@@ -270,7 +276,7 @@ impl NamedCluster<'_> {
     fn is_only_filled(&self, fault: &ClusterFault) -> bool {
         let path = Some(fault.part.as_str());
         let mut disks = self.cluster.disks.iter();
-        let metadata = self.fault_at("metadata-disk", &fault.node, path);
+        let metadata = self.fault_at(&MetadataDisk, &fault.node, path);
         metadata.is_none_or(|fault| fault.problem.starts_with("the disk is nearly full"))
             && disks.any(|disk| {
                 disk.node == fault.node
@@ -280,21 +286,21 @@ impl NamedCluster<'_> {
     }
 
     fn of_fault(&self, fault: &ClusterFault) -> Option<Problem> {
-        let kind = match fault.kind.as_str() {
-            "shard-disk" | "metadata-disk" if self.is_included(fault) => return None,
-            "shard-disk" | "metadata-disk" if self.is_only_filled(fault) => return None,
-            "shard-disk" => "Disk problem",
-            "metadata-disk" => "Metadata disk problem",
-            "link" => "Broken link",
-            "slow-peer" => "Slow machine",
-            "clock" => "Wrong clock",
-            "resource" => "Exhausted resource",
-            "variable" => "Ignored variable",
-            "ldap" => "LDAP directory unusable",
-            "openid" => "Identity provider unusable",
-            "import" => "Import incomplete",
-            "credentials" => "Keys without effect",
-            _ => "Faulty part",
+        let kind = match fault.kind {
+            ShardDisk | MetadataDisk if self.is_included(fault) => return None,
+            ShardDisk | MetadataDisk if self.is_only_filled(fault) => return None,
+            ShardDisk => "Disk problem",
+            MetadataDisk => "Metadata disk problem",
+            ClusterFaultKind::Link => "Broken link",
+            ClusterFaultKind::SlowPeer => "Slow machine",
+            ClusterFaultKind::Clock => "Wrong clock",
+            ClusterFaultKind::Resource => "Exhausted resource",
+            ClusterFaultKind::Variable => "Ignored variable",
+            ClusterFaultKind::Ldap => "LDAP directory unusable",
+            ClusterFaultKind::OpenId => "Identity provider unusable",
+            ClusterFaultKind::Import => "Import incomplete",
+            ClusterFaultKind::Credentials => "Keys without effect",
+            ClusterFaultKind::Unrecognized(_) => "Faulty part",
         };
         let reporter = self
             .names
@@ -302,7 +308,7 @@ impl NamedCluster<'_> {
             .get(&fault.node)
             .map(|name| format!(" (reported by {name})"))
             .unwrap_or_default();
-        let metadata = if fault.kind == "shard-disk" {
+        let metadata = if fault.kind == ShardDisk {
             self.metadata_fault(&fault.node, Some(&fault.part))
         } else {
             String::new()
@@ -313,7 +319,7 @@ impl NamedCluster<'_> {
             &metadata,
         ]);
         // Ignored keys endanger no data and stop no request.
-        let severity = if fault.kind == "credentials" {
+        let severity = if fault.kind == ClusterFaultKind::Credentials {
             Warning
         } else {
             Critical

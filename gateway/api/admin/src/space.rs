@@ -10,6 +10,7 @@
 mod contents;
 
 use cairn_api::space::{SpaceHolder, SpaceReport};
+use cairn_api::states::FailingPart;
 use cairn_placement::amounts::size;
 use cairn_service::cluster::{ClusterInfo, DiskInfo, ReportInfo};
 use cairn_wire::metadata::{DiskCondition, DiskUsage};
@@ -67,7 +68,7 @@ pub(crate) fn report(
     let is_one_machine = cluster
         .tolerance
         .as_ref()
-        .is_some_and(|tolerance| tolerance.part == "node");
+        .is_some_and(|tolerance| tolerance.part == FailingPart::Node);
     let notes = [
         (is_one_machine, "All nodes run on one machine. If they share a file system, its space is counted several times.".to_owned()),
         (filled > 0, format!("Disks whose reserve is partly or completely taken by other files: {filled}.")),

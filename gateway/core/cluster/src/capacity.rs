@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_model::DomainLevel;
 use cairn_placement::capacity::{DiskSpace, DiskUse, StoreCapacity, TableShape};
 use cairn_placement::{ShardState, Writable};
 use cairn_wire::metadata as wire;
@@ -37,10 +38,10 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
     }
     let space = |disk: &DiskInfo| {
         let mut space = DiskSpace {
-            domain: match class.domain.as_str() {
-                "node" => places.node(disk.node),
-                "zone" => disk.zone.clone(),
-                _ => places.name(disk),
+            domain: match class.level() {
+                Some(DomainLevel::Node) => places.node(disk.node),
+                Some(DomainLevel::Zone) => disk.zone.clone(),
+                Some(DomainLevel::Disk) | None => places.name(disk),
             },
             state: match (disk.leaving, disk.is_ready) {
                 (Some(_), _) => DiskUse::Leaving,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_model::{Coding, DiskId, DomainLevel, NodeId};
+use cairn_model::{Coding, DiskId, NodeId};
 use cairn_objects::S3Error;
 use cairn_objects::storage_class::{self, STANDARD};
 use cairn_placement::survival::{CodingFacts, OldCoding, Part};
@@ -90,7 +90,7 @@ impl ClusterControl<'_> {
                 per_part: rule.most_shards(),
                 ..CodingFacts::default()
             },
-            part: Part::named(&rule.domain, cluster.nodes.is_empty()),
+            part: Part::of(rule.level(), cluster.nodes.is_empty()),
             parts: usize::try_from(plan.domains).unwrap_or(0),
             incomplete: 0,
             missing: Vec::new(),
@@ -221,7 +221,7 @@ pub(super) fn narrowing_command(cluster: &wire::ClusterAnswer) -> Option<String>
 
 fn spread_of(rule: &wire::PoolRule) -> Option<ShardSpread> {
     Some(ShardSpread {
-        level: DomainLevel::from_name(&rule.domain)?,
+        level: rule.level()?,
         per_domain: rule.most_shards(),
     })
 }

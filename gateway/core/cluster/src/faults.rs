@@ -1,5 +1,6 @@
 //! The faulty parts that the processes have reported, each with its machine.
 
+use cairn_api::states::ClusterFaultKind;
 use cairn_wire::metadata as wire;
 use cairn_world::FaultKind;
 
@@ -12,8 +13,7 @@ pub struct FaultInfo {
     pub node: u64,
     /// Its address. It is empty for a gateway and for a single server.
     pub address: String,
-    /// `clock`, `resource`, `ldap`, `metadata-disk`, `shard-disk` or `link`. Later releases may report other kinds.
-    pub kind: String,
+    pub kind: ClusterFaultKind,
     /// The directory, the peer or the resource.
     pub part: String,
     /// What was observed, and what it means for the data.
@@ -50,19 +50,27 @@ impl FaultInfo {
             Some(member) if member.address.is_empty() => format!("node {node:016x}: "),
             Some(member) => format!("{}: ", member.address),
         };
-        let subject = match fault.kind.as_str() {
-            "clock" | "resource" | "variable" | "ldap" => fault.part.clone(),
-            "link" if member.is_some_and(has_address) => "incoming calls".to_owned(),
-            "link" if members.iter().any(has_address) => format!("link to {}", fault.part),
+        let kind = ClusterFaultKind::named(&fault.kind);
+        let subject = match kind {
+            ClusterFaultKind::Clock
+            | ClusterFaultKind::Resource
+            | ClusterFaultKind::Variable
+            | ClusterFaultKind::Ldap => fault.part.clone(),
+            ClusterFaultKind::Link if member.is_some_and(has_address) => {
+                "incoming calls".to_owned()
+            }
+            ClusterFaultKind::Link if members.iter().any(has_address) => {
+                format!("link to {}", fault.part)
+            }
             // An address that is not committed yet can be that of the process or of a peer.
-            "link" => format!("address {}", fault.part),
-            kind => format!("{} {}", kind.replace('-', " "), fault.part),
+            ClusterFaultKind::Link => format!("address {}", fault.part),
+            _ => format!("{} {}", kind.name().replace('-', " "), fault.part),
         };
         let address = member.map(|member| member.address.clone());
         Self {
             node,
             address: address.unwrap_or_default(),
-            kind: fault.kind.clone(),
+            kind,
             part: fault.part.clone(),
             problem: fault.problem.clone(),
             remedy: fault.remedy.clone(),
@@ -136,6 +144,25 @@ mod tests {
             ..Default::default()
         };
         FaultInfo::all(&cluster, &status).remove(0).warning
+    }
+
+    #[test]
+    fn the_status_knows_the_kinds_that_processes_report() {
+        for (reported, known) in [
+            (FaultKind::Clock, ClusterFaultKind::Clock),
+            (FaultKind::Resource, ClusterFaultKind::Resource),
+            (FaultKind::Variable, ClusterFaultKind::Variable),
+            (FaultKind::Ldap, ClusterFaultKind::Ldap),
+            (FaultKind::OpenId, ClusterFaultKind::OpenId),
+            (FaultKind::MetadataDisk, ClusterFaultKind::MetadataDisk),
+            (FaultKind::ShardDisk, ClusterFaultKind::ShardDisk),
+            (FaultKind::Link, ClusterFaultKind::Link),
+            (FaultKind::SlowPeer, ClusterFaultKind::SlowPeer),
+            (FaultKind::Import, ClusterFaultKind::Import),
+            (FaultKind::Credentials, ClusterFaultKind::Credentials),
+        ] {
+            assert_eq!(ClusterFaultKind::named(reported.name()), known);
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! The members and their partitions come from the state machine. The state of nodes and disks is what the nodes
 //! reported last to one metadata replica.
 
+use cairn_api::states::NodeRole;
 use cairn_boxed::boxed;
 use cairn_objects::S3Error;
 use cairn_placement::Survival;
@@ -81,8 +82,7 @@ pub struct NodeInfo {
     pub address: String,
     /// Its zone.
     pub zone: String,
-    /// The names of its roles.
-    pub roles: Vec<&'static str>,
+    pub roles: Vec<NodeRole>,
     /// Whether it is a voter.
     pub votes: bool,
     /// Whether it is the leader.
@@ -263,9 +263,9 @@ impl NodeInfo {
     fn new(node: &wire::Node, cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Self {
         let has = |role: wire::Role| node.roles & role as u32 != 0;
         let roles = [
-            (wire::Role::Gateway, "gateway"),
-            (wire::Role::Storage, "storage"),
-            (wire::Role::Metadata, "metadata"),
+            (wire::Role::Gateway, NodeRole::Gateway),
+            (wire::Role::Storage, NodeRole::Storage),
+            (wire::Role::Metadata, NodeRole::Metadata),
         ];
         let roles = roles.into_iter().filter(|(role, _)| has(*role));
         let report = status.nodes.iter().find(|report| report.node == node.node);
@@ -276,7 +276,7 @@ impl NodeInfo {
             id: node.node,
             address: node.address.clone(),
             zone: node.zone.clone(),
-            roles: roles.map(|(_, name)| name).collect(),
+            roles: roles.map(|(_, role)| role).collect(),
             votes: status.voters.contains(&node.node),
             leads: status.leader == node.node,
             silent_ms: report.map(|report| report.silent_ms),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_api::states::NodeRole;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_placement::survival::{CodingFacts, Part, PendingRepair, Rollbacks, Survival, Voters};
@@ -23,7 +24,7 @@ pub(super) fn of(
     let coding = class.coding.as_ref()?.read()?;
     let places = DiskPlaces::new(nodes);
     let is_server = places.is_server;
-    let part = Part::named(&class.domain, is_server);
+    let part = Part::of(class.level(), is_server);
     let metadata_copies = metadata_copies(&places, disks, status);
     let rollbacks = rollbacks(&places, disks);
     let has_data = |disk: &&DiskInfo| disk.leaving.is_none() || disk.partitions > 0;
@@ -161,7 +162,9 @@ fn counted_spare(repair: &wire::RepairAnswer, missing: &[&DiskInfo]) -> Option<i
 /// The members that vote, or will vote again once they have rebuilt their metadata.
 fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], status: &wire::StatusAnswer) -> Voters {
     let knows_votes = nodes.iter().any(|node| node.votes);
-    let nodes = nodes.iter().filter(|node| node.roles.contains(&"metadata"));
+    let nodes = nodes
+        .iter()
+        .filter(|node| node.roles.contains(&NodeRole::Metadata));
     let rejoins = |node: &NodeInfo| status.rejoining.contains(&node.id);
     let nodes = nodes.filter(|node| node.votes || rejoins(node) || !knows_votes);
     let is_unheard = |node: &NodeInfo| {

@@ -12,8 +12,9 @@ mod uploads;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_model::DiskId;
+use cairn_api::states::FailingPart;
 use cairn_model::planted::{Bug, planted};
+use cairn_model::{DiskId, DomainLevel};
 use cairn_placement::Survival;
 use cairn_placement::survival::{Part, Voters};
 use cairn_wire::metadata as wire;
@@ -25,8 +26,7 @@ use super::survival::DiskPlaces;
 /// The failures that a store tolerates now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ToleranceInfo {
-    /// What fails: `directory`, `disk`, `node`, `machine` or `zone`.
-    pub part: &'static str,
+    pub part: FailingPart,
     /// The failures after which every object can be read. `None` if some data cannot be read now.
     pub reads: Option<usize>,
     /// The failures after which uploads work too. `None` if they may fail now.
@@ -56,15 +56,15 @@ pub(super) struct ToleranceFacts<'a> {
 
 impl ToleranceFacts<'_> {
     pub(super) fn tolerance(&self) -> ToleranceInfo {
-        let (part, survival) = (self.part_name(), self.survival);
+        let (part, survival) = (self.failing_part(), self.survival);
         let shards = self.shard_failures();
-        let (quorum, metadata) = self.voter_failures(part).unwrap_or((shards, shards));
+        let (quorum, metadata) = self.voter_failures(&part).unwrap_or((shards, shards));
         let (reads, data) = (shards.min(quorum), shards.min(metadata));
         let is_readable = survival.losses_now().is_some();
         let mut tolerance = ToleranceInfo {
-            part,
             reads: is_readable.then_some(reads),
-            uploads: self.upload_failures(part, reads),
+            uploads: self.upload_failures(&part, reads),
+            part,
             data: is_readable.then_some(data),
             is_degraded: self.is_degraded(),
             unreachable_nodes: self.unreachable_nodes(),
@@ -87,27 +87,27 @@ impl ToleranceFacts<'_> {
     }
 
     /// Nodes count as parts only if all of them run on one machine, as directories do if they share a device.
-    fn part_name(&self) -> &'static str {
+    fn failing_part(&self) -> FailingPart {
         let nodes = self.info.nodes.iter();
         let addresses = nodes.map(|node| node.address.as_str());
         let addresses: BTreeSet<&str> = addresses.filter(|address| !address.is_empty()).collect();
         let hosts: BTreeSet<&str> = addresses.iter().copied().map(host).collect();
         match self.survival.part {
-            Part::Zone => "zone",
-            Part::Node if hosts.len() == 1 && addresses.len() > 1 => "node",
-            Part::Node => "machine",
-            Part::Directory | Part::Disk if self.survival.shared.is_empty() => "disk",
-            Part::Directory | Part::Disk => "directory",
+            Part::Zone => FailingPart::Zone,
+            Part::Node if hosts.len() == 1 && addresses.len() > 1 => FailingPart::Node,
+            Part::Node => FailingPart::Machine,
+            Part::Directory | Part::Disk if self.survival.shared.is_empty() => FailingPart::Disk,
+            Part::Directory | Part::Disk => FailingPart::Directory,
         }
     }
 
     /// Identifies the zone, the machine, the node or the disk that has `disk`.
-    fn place(&self, level: &str, disk: &DiskInfo) -> String {
+    fn place(&self, part: &FailingPart, disk: &DiskInfo) -> String {
         let node = || self.info.nodes.iter().find(|node| node.id == disk.node);
-        match level {
-            "zone" => disk.zone.clone(),
-            "machine" => node().map_or("", |node| host(&node.address)).to_owned(),
-            "node" => disk.node.to_string(),
+        match part {
+            FailingPart::Zone => disk.zone.clone(),
+            FailingPart::Machine => node().map_or("", |node| host(&node.address)).to_owned(),
+            FailingPart::Node => disk.node.to_string(),
             _ => hex::encode(&disk.id),
         }
     }
@@ -151,11 +151,17 @@ impl ToleranceFacts<'_> {
 
     /// The failures that the shards of all storage classes survive.
     fn shard_failures(&self) -> usize {
-        let level = self.info.failure_domain.as_deref().unwrap_or_default();
+        let level = self
+            .info
+            .failure_domain
+            .as_deref()
+            .and_then(DomainLevel::from_name);
         let domains = |is_chosen: &dyn Fn(&DiskInfo) -> bool| {
             let disks = self.info.disks.iter();
             let chosen = disks.filter(|disk| disk.partitions > 0 && is_chosen(disk));
-            let places: BTreeSet<String> = chosen.map(|disk| self.place(level, disk)).collect();
+            let places: BTreeSet<String> = chosen
+                .map(|disk| self.place(&part_at(level), disk))
+                .collect();
             places.len()
         };
         let counted = self.repair.filter(|repair| !repair.counting);
@@ -175,19 +181,19 @@ impl ToleranceFacts<'_> {
         let standard = self.survival.losses_now().unwrap_or(0);
         let standard = standard.saturating_sub(domains(&|disk| self.is_unreachable(disk)));
         let spare = standard.min(weakest.saturating_sub(uncounted));
-        if self.part_name() != "machine" {
+        if self.failing_part() != FailingPart::Machine {
             return spare;
         }
         let working = self.info.disks.iter().filter(|disk| !self.is_missing(disk));
         let machines: BTreeMap<u64, String> = working
-            .map(|disk| (disk.node, self.place("machine", disk)))
+            .map(|disk| (disk.node, self.place(&FailingPart::Machine, disk)))
             .collect();
         failures_within(spare, machines.into_values())
     }
 
     /// The failures that leave a majority of the voters, and those that leave one voter of every majority. Returns `None` if
     /// the survival of the shards includes that of the metadata.
-    fn voter_failures(&self, part: &str) -> Option<(usize, usize)> {
+    fn voter_failures(&self, part: &FailingPart) -> Option<(usize, usize)> {
         let counts_disks = matches!(self.survival.part, Part::Directory | Part::Disk);
         let is_included = counts_disks && self.survival.repair.metadata_copies.is_some();
         let voters = self.survival.voters.as_ref();
@@ -210,8 +216,8 @@ impl ToleranceFacts<'_> {
                     .saturating_sub(1);
             }
             let place = |node: &&NodeInfo| match part {
-                "zone" => node.zone.clone(),
-                "machine" => host(&node.address).to_owned(),
+                FailingPart::Zone => node.zone.clone(),
+                FailingPart::Machine => host(&node.address).to_owned(),
                 _ => node.id.to_string(),
             };
             failures_within(spare, working.iter().map(place))
@@ -242,7 +248,7 @@ impl ToleranceFacts<'_> {
 
 impl ToleranceInfo {
     fn describe(&mut self, reads: usize, shards: usize, voters: Option<&Voters>) {
-        let (part, data) = (self.part, self.data.unwrap_or(0));
+        let (part, data) = (&self.part, self.data.unwrap_or(0));
         let (next, more) = if self.is_degraded {
             ("Another", " more")
         } else {
@@ -275,10 +281,18 @@ impl ToleranceInfo {
             0 => format!("{next} {part} failure could stop uploads."),
             _ => format!("Uploads are guaranteed only up to {}.", failures(uploads)),
         }));
-        if part == "node" {
+        if *part == FailingPart::Node {
             self.details
                 .push("All nodes run on one machine. If they share a file system, the capacity counts its space several times.".to_owned());
         }
+    }
+}
+
+fn part_at(level: Option<DomainLevel>) -> FailingPart {
+    match level {
+        Some(DomainLevel::Zone) => FailingPart::Zone,
+        Some(DomainLevel::Node) => FailingPart::Node,
+        Some(DomainLevel::Disk) | None => FailingPart::Disk,
     }
 }
 

@@ -135,7 +135,7 @@ impl ShardVotes {
     ) -> Option<PlaceTable> {
         let width = u8::try_from(stored.coding.shards()).ok()?;
         let view = placement::candidates_for(cluster, rule);
-        let domains = DomainMap::new(&view, DomainLevel::from_name(&rule.domain)?);
+        let domains = DomainMap::new(&view, rule.level()?);
         let known = |index| {
             cluster
                 .partition(partition_number(stored.pool, index))

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::incarnation::partition_number;
 use cairn_model::planted::{Bug, planted};
-use cairn_model::{Coding, limits};
+use cairn_model::{Coding, DomainLevel, limits};
 use cairn_wire::jobs::CODING_CHANGE;
 use cairn_wire::metadata::{
     ChangeEvent, ChangeRecord, Disk, Pool, PoolRule, PoolUse, RecoverPool, Refusal, Reply,
@@ -315,11 +315,11 @@ fn check_spread(
     coding: Coding,
     rows: &[PartitionRow],
 ) -> Result<(), Stop> {
-    let is_beside: fn(&Disk, &Disk) -> bool = match rule.domain.as_str() {
-        "disk" if rule.most_shards() == 1 => return Ok(()),
-        "node" => |a, b| a.node == b.node,
-        "zone" => |a, b| a.zone == b.zone,
-        _ => return malformed("the failure domain"),
+    let is_beside: fn(&Disk, &Disk) -> bool = match rule.level() {
+        Some(DomainLevel::Disk) if rule.most_shards() == 1 => return Ok(()),
+        Some(DomainLevel::Node) => |a, b| a.node == b.node,
+        Some(DomainLevel::Zone) => |a, b| a.zone == b.zone,
+        Some(DomainLevel::Disk) | None => return malformed("the failure domain"),
     };
     let members: BTreeMap<_, _> = cluster.disks.iter().map(|one| (&one.disk, one)).collect();
     let is_crowded = |row: &PartitionRow| {

@@ -168,7 +168,7 @@ fn render_survival(survival: &SurvivalInfo) -> Survival {
 fn render_tolerance(tolerance: &ToleranceInfo) -> Tolerance {
     let unreachable = tolerance.unreachable_nodes.iter();
     Tolerance {
-        part: tolerance.part.to_owned(),
+        part: tolerance.part.clone(),
         reads: tolerance.reads,
         uploads: tolerance.uploads,
         data: tolerance.data,
@@ -193,7 +193,7 @@ fn render_node(node: &NodeInfo) -> Node {
         id: format!("{:016x}", node.id),
         address: node.address.clone(),
         zone: node.zone.clone(),
-        roles: node.roles.iter().map(ToString::to_string).collect(),
+        roles: node.roles.clone(),
         votes: node.votes,
         leads: node.leads,
         silent_ms: node.silent_ms,

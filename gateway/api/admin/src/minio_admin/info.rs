@@ -220,7 +220,7 @@ mod tests {
                 id: 1,
                 address: "n1:9100".to_owned(),
                 zone: String::new(),
-                roles: vec!["storage"],
+                roles: vec![cairn_api::states::NodeRole::Storage],
                 votes: true,
                 leads: false,
                 silent_ms: Some(100),

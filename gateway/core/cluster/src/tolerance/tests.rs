@@ -95,7 +95,7 @@ fn nodes_on_one_machine_fail_together() {
     let storage = ["a:1", "b:1", "c:1", "c:2", "c:3"];
     assert_eq!(Store::new("node", &storage, 3).reads(), 0);
     let found = Store::new("node", &["a:1", "a:2", "a:3", "a:4"], 3).tolerance();
-    assert_eq!((found.part, found.reads), ("node", Some(1)));
+    assert_eq!((found.part.name(), found.reads), ("node", Some(1)));
 }
 
 #[test]

@@ -3,11 +3,12 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
+use cairn_api::states::FailingPart;
 use cairn_model::{Coding, limits};
 use cairn_placement::{ShardState, Writable};
 use cairn_wire::pools::PoolCoding;
 
-use super::{ToleranceFacts, active_schemes, largest_first};
+use super::{ToleranceFacts, active_schemes, largest_first, part_at};
 use crate::DiskInfo;
 
 /// The search for one scheme judges at most so many partitions. What it has not proven by then is not promised.
@@ -32,14 +33,14 @@ struct OutageSearch<'a> {
 
 impl ToleranceFacts<'_> {
     /// The failures, up to `most`, after which all storage classes take uploads. Returns `None` if a class takes none now.
-    pub(super) fn upload_failures(&self, part: &str, most: usize) -> Option<usize> {
+    pub(super) fn upload_failures(&self, part: &FailingPart, most: usize) -> Option<usize> {
         let pools = self.cluster.pool_set();
         let mut failures = most;
         for PoolCoding { pool, coding } in active_schemes(pools.all()) {
             let rule = pools.rule(pool)?;
             let shard_len = coding.shard_len(limits::CHUNK_LEN_DEFAULT);
             let target = |disk: &DiskInfo| Target {
-                domain: self.place(&rule.domain, disk),
+                domain: self.place(&part_at(rule.level()), disk),
                 part: self.place(part, disk),
                 state: match &disk.report {
                     _ if self.is_missing(disk) => ShardState::Offline,
