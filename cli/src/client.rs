@@ -26,6 +26,7 @@ use aws_sigv4::http_request::{
 };
 use aws_sigv4::sign::v4;
 use aws_smithy_runtime_api::client::identity::Identity;
+use cairn_api::status::PLAIN_HTTP_REFUSED;
 use cairn_dirs::endpoint::Endpoint;
 use cairn_transfer::{LineFault, StoreAnswer, StoreLine, StoreRequest};
 use cairn_world::real::RealClock;
@@ -340,7 +341,7 @@ pub(crate) fn unexpected_response(
     text: &str,
 ) -> Fatal {
     match quick_xml::de::from_str::<RefusalBody>(text) {
-        Ok(error) if error.message.contains("expects HTTPS") => {
+        Ok(error) if error.message == PLAIN_HTTP_REFUSED => {
             let url = endpoint.url.replacen("http://", "https://", 1);
             let why = format!("this port expects HTTPS. Use {url} in --endpoint or CAIRN_ENDPOINT");
             Fatal::refused(EXPECTS_HTTPS, why)

@@ -18,8 +18,8 @@ use crate::Fatal;
 use crate::args::{ImportArgs, MissingKeys, Waiting};
 use crate::console::{self, printable};
 
-/// What the refusal of an import begins with if KMS keys are missing.
-const MISSING_KEY: &str = "KMS.NotFoundException: ";
+/// The code with which an import is refused if KMS keys are missing.
+const MISSING_KEY: &str = "KMS.NotFoundException";
 
 /// What the refusals begin with for a bucket that Cairn does not have.
 const NOT_HERE: [&str; 2] = ["NoSuchBucket", "InvalidBucketName"];
@@ -360,8 +360,7 @@ impl Importer<'_> {
             Err(refused) => refused,
             submitted => return submitted,
         };
-        let text = refused.to_string();
-        let Some(missing) = text.strip_prefix(MISSING_KEY) else {
+        let Some(missing) = refused.refusal_message(MISSING_KEY) else {
             return Err(refused);
         };
         console::notice(missing);

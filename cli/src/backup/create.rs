@@ -5,7 +5,7 @@ use cairn_api::jobs::Job;
 use cairn_api::states::JobState;
 use cairn_archive::Target;
 use cairn_host::text;
-use cairn_objects::Timestamp;
+use cairn_objects::{Code, Timestamp};
 use cairn_placement::amounts::{duration, rate, size};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -165,7 +165,7 @@ fn follow(
     let why = match (&job.status, &job.problem) {
         (JobState::Done, _) => return Ok(()),
         (JobState::Failed, Some(problem)) => {
-            printable(problem.strip_prefix("InvalidRequest: ").unwrap_or(problem))
+            printable(Code::InvalidRequest.message_in(problem).unwrap_or(problem))
         }
         (status, _) => status.to_string(),
     };

@@ -13,6 +13,13 @@ pub const LESS_TOLERANT: &str =
 pub const REMOVED_MEMBER: &str = "this server was declared lost or removed from its cluster, and serves nothing. Stop it, and \
     use another server of the cluster. Its log says how the machine can join again";
 
+/// The message of an HTTPS port for a plain request. It has no error code of its own.
+pub const PLAIN_HTTP_REFUSED: &str =
+    "This port expects HTTPS, but the request was sent over plain HTTP.";
+
+/// How the readiness checks begin a refusal, which tells it from the 503 of a proxy.
+pub const NOT_READY: &str = "not ready";
+
 /// The problems of a store, and the facts from which they follow.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct StoreStatus {

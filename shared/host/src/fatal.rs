@@ -7,7 +7,6 @@ use std::io;
 #[error("{text}")]
 pub struct Fatal {
     text: String,
-    /// The error code, if a server has refused a request.
     code: Option<String>,
     source: Option<Box<dyn std::error::Error + Send + Sync>>,
 }
@@ -42,10 +41,21 @@ impl Fatal {
         }
     }
 
+    /// The error code, if a server has refused a request.
+    pub fn code(&self) -> Option<&str> {
+        self.code.as_deref()
+    }
+
     /// Whether a server has refused a request with this error code.
     #[must_use]
     pub fn has_code(&self, code: &str) -> bool {
-        self.code.as_deref() == Some(code)
+        self.code() == Some(code)
+    }
+
+    /// The message of a server that has refused a request with this error code.
+    pub fn refusal_message(&self, code: &str) -> Option<&str> {
+        let message = self.text.get(code.len() + ": ".len()..);
+        message.filter(|_| self.has_code(code))
     }
 
     /// An error that names what failed and why.

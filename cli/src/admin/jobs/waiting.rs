@@ -66,8 +66,5 @@ pub(crate) fn poll<T>(
 
 /// Returns whether the server would respond in the same way again.
 fn is_refusal(error: &Fatal) -> bool {
-    let text = error.to_string();
-    ["AccessDenied:", "NoSuchJob:"]
-        .iter()
-        .any(|code| text.starts_with(code))
+    error.has_code("AccessDenied") || error.has_code("NoSuchJob")
 }

@@ -11,20 +11,18 @@ use crate::metadata::{CommitError, QueryError};
 use crate::read_body::Aborted;
 use crate::{ReadError, WriteError};
 
-/// Why a new cluster has no view yet. This is part of every first start, which says what the cluster waits for.
-pub(crate) const AWAITS_DISKS: &str =
-    "the cluster has no partition table, because it waits for disks";
-
 /// Tells a client what a failed query means.
 impl From<QueryError> for S3Error {
     fn from(error: QueryError) -> Self {
-        if matches!(&error, QueryError::Unavailable(why) if why == AWAITS_DISKS) {
+        if error == QueryError::AwaitsDisks {
             tracing::debug!(%error, "a query failed");
         } else {
             tracing::warn!(%error, "a query failed");
         }
         match error {
-            QueryError::Unavailable(_) => Self::new(Code::ServiceUnavailable),
+            QueryError::Unavailable(_) | QueryError::AwaitsDisks => {
+                Self::new(Code::ServiceUnavailable)
+            }
             QueryError::Protocol(_) => Self::new(Code::InternalError),
         }
     }

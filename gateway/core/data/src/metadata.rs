@@ -23,6 +23,11 @@ pub enum QueryError {
     /// The metadata cannot be reached. The client can try again later.
     #[error("metadata is unavailable: {0}")]
     Unavailable(String),
+    /// A new cluster has no view yet. This is part of every first start, which says what the cluster waits for.
+    #[error(
+        "metadata is unavailable: the cluster has no partition table, because it waits for disks"
+    )]
+    AwaitsDisks,
     /// The query or its answer is malformed, or one side does not know it.
     #[error("metadata protocol error: {0}")]
     Protocol(&'static str),

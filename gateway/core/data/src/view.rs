@@ -19,7 +19,7 @@ use cairn_wire::pools::{PoolCoding, PoolSet, STANDARD};
 use cairn_world::{Clock, TaskBoard, buggify, read_lock, write_lock};
 
 use crate::metadata::{Metadata, QueryError};
-use crate::{error, tuning};
+use crate::tuning;
 
 /// The setting with the CORS origins of buckets without rules, separated by commas.
 pub const CORS_ORIGINS: &str = "defaults.cors_origins";
@@ -74,7 +74,7 @@ impl ClassPlacement {
         let PoolCoding { pool, coding } = stored;
         let rule = pools.rule(pool)?;
         let spread = ShardSpread {
-            level: DomainLevel::from_name(&rule.domain)?,
+            level: rule.level()?,
             per_domain: rule.most_shards(),
         };
         (tables.pool(pool)?.slots() >= coding.shards()).then_some(Self {
@@ -146,8 +146,8 @@ impl View {
     /// Reads the answer to `GetCluster`.
     ///
     /// # Errors
-    /// `Unavailable` before the cluster is initialised and has a partition table, `Protocol` if the answer is
-    /// malformed.
+    /// `Unavailable` before the cluster is initialised, `AwaitsDisks` before it has a partition table, `Protocol` if the
+    /// answer is malformed.
     pub(crate) fn read(answer: wire::ClusterAnswer) -> Result<Self, QueryError> {
         if answer.cluster.is_empty() {
             return Err(QueryError::Unavailable(
@@ -155,7 +155,7 @@ impl View {
             ));
         }
         if answer.partitions.is_empty() {
-            return Err(QueryError::Unavailable(error::AWAITS_DISKS.to_owned()));
+            return Err(QueryError::AwaitsDisks);
         }
         let tables = tables(&answer)?;
         let loss = loss_rule(&answer)?;
@@ -540,9 +540,8 @@ impl Views {
             let refreshed = self.newer_than(stale.as_ref()).await;
             status.end_with(&refreshed);
             match refreshed {
-                Ok(_) => {}
                 // A cluster that is being formed has no view yet, which `/health` reports.
-                Err(QueryError::Unavailable(why)) if why == error::AWAITS_DISKS => {}
+                Ok(_) | Err(QueryError::AwaitsDisks) => {}
                 Err(error) => tracing::warn!(%error, "the cluster view could not be refreshed"),
             }
         }
@@ -604,7 +603,7 @@ mod tests {
         let mut answer = answer();
         answer.partitions.clear();
         let refused = View::read(answer).unwrap_err();
-        assert!(matches!(refused, QueryError::Unavailable(_)), "{refused}");
+        assert_eq!(refused, QueryError::AwaitsDisks);
     }
 
     #[test]

@@ -29,7 +29,14 @@ pub struct S3Error {
 struct Details {
     fields: Vec<(&'static str, String)>,
     headers: Vec<(&'static str, String)>,
-    note: Option<String>,
+    note: Option<Note>,
+}
+
+/// What the operator's log says about an error.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Note {
+    Text(String),
+    OtherStore,
 }
 
 impl S3Error {
@@ -97,14 +104,30 @@ impl S3Error {
     /// Adds a note for the operator's log. The client does not see it.
     #[must_use]
     pub fn noting(mut self, note: impl Into<String>) -> Self {
-        self.details().note = Some(note.into());
+        self.details().note = Some(Note::Text(note.into()));
         self
+    }
+
+    /// Notes that the source of an import has caused the error, and not this store.
+    pub fn of_other_store(mut self) -> Self {
+        self.details().note = Some(Note::OtherStore);
+        self
+    }
+
+    /// Whether this is an error [of the other store](Self::of_other_store).
+    pub fn is_of_other_store(&self) -> bool {
+        self.details
+            .as_ref()
+            .is_some_and(|details| details.note == Some(Note::OtherStore))
     }
 
     /// Returns the note for the operator's log.
     #[must_use]
     pub fn note(&self) -> Option<&str> {
-        self.details.as_ref()?.note.as_deref()
+        Some(match self.details.as_ref()?.note.as_ref()? {
+            Note::Text(text) => text,
+            Note::OtherStore => "the other store",
+        })
     }
 
     /// Returns the error code.
@@ -123,6 +146,11 @@ impl S3Error {
     #[must_use]
     pub fn message(&self) -> &str {
         &self.message
+    }
+
+    /// Whether the error says no more than its code.
+    pub fn has_default_message(&self) -> bool {
+        self.message == self.code.message()
     }
 
     /// Returns the message if it is a constant, which cannot quote a request.
@@ -172,9 +200,23 @@ impl fmt::Display for S3Error {
 
 impl std::error::Error for S3Error {}
 
+impl Code {
+    /// Returns the message if `text` is a displayed [`S3Error`] with this code. Jobs store their errors in that form.
+    pub fn message_in(self, text: &str) -> Option<&str> {
+        text.strip_prefix(self.as_str())?.strip_prefix(": ")
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_message_is_read_back_from_the_text_of_an_error() {
+        let text = S3Error::because(Code::NoSuchBucketPolicy, "a: b").to_string();
+        assert_eq!(Code::NoSuchBucketPolicy.message_in(&text), Some("a: b"));
+        assert_eq!(Code::NoSuchBucket.message_in(&text), None);
+    }
 
     #[test]
     fn every_code_has_its_own_name_and_an_error_status() {

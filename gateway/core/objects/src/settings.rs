@@ -237,6 +237,14 @@ fn malformed(why: impl Display) -> S3Error {
     S3Error::because(Code::MalformedXML, format!("{message}: {why}"))
 }
 
+/// Returns why a setting was refused, without the sentence about XML, for documents in other formats.
+pub fn fault_of_document(error: &S3Error) -> &str {
+    let why = error
+        .message()
+        .trim_start_matches(Code::MalformedXML.message());
+    why.trim_start_matches(": ")
+}
+
 /// Removes the blanks around texts that cannot contain any.
 fn trim(texts: &mut [String]) {
     for text in texts {

@@ -1,6 +1,6 @@
 //! Reads CORS rules and lifecycle rules in the JSON of `aws s3api`, with the checks of the S3 API.
 
-use cairn_objects::settings::{Document, Kind, Setting};
+use cairn_objects::settings::{Document, Kind, Setting, fault_of_document};
 use cairn_objects::{Code, S3Error};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -33,12 +33,8 @@ pub fn read_rules(kind: Kind, rules: &[Value]) -> Result<Option<Setting>, String
         "Rule"
     };
     let read = kind.read(&AwsCliJson(json!({ element: rules })));
-    read.map(Some).map_err(|why| {
-        let why = why
-            .message()
-            .trim_start_matches(Code::MalformedXML.message());
-        why.trim_start_matches(": ").to_owned()
-    })
+    read.map(Some)
+        .map_err(|error| fault_of_document(&error).to_owned())
 }
 
 struct AwsCliJson(Value);

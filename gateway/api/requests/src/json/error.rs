@@ -136,10 +136,12 @@ impl From<S3Error> for JsonError {
             _ => cairn_s3::error::status(&error),
         };
         let bucket = error.field("BucketName");
-        let message = match bucket.filter(|_| error.message() == Code::NoSuchBucket.message()) {
+        let message = match (error.code(), bucket) {
             // A request can name several buckets.
-            Some(bucket) => format!("There is no bucket {bucket}."),
-            None => error.message().to_owned(),
+            (Code::NoSuchBucket, Some(bucket)) if error.has_default_message() => {
+                format!("There is no bucket {bucket}.")
+            }
+            _ => error.message().to_owned(),
         };
         let mut refused = Self::new(status, error.code().as_str(), message);
         if is_rate_limit {

@@ -164,7 +164,7 @@ impl Import<'_> {
         let Err(error) = self.account.try_keys(access_key, secret_key) else {
             return Ok(());
         };
-        match error.to_string().split(':').next() {
+        match error.code() {
             Some("SignatureDoesNotMatch") => {
                 self.ask_for_removal(holder, access_key, "the source has another secret key");
                 Ok(())

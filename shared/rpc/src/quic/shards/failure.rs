@@ -72,6 +72,7 @@ mod tests {
             ShardError::Filled,
             ShardError::Failed("EIO".to_owned()),
             ShardError::Unavailable("closing".to_owned()),
+            ShardError::queue_full(),
         ] {
             assert_eq!(from_wire(to_wire(error.clone())), error);
         }
