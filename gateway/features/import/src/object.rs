@@ -6,7 +6,7 @@ use cairn_identity::Origin;
 use cairn_job_runner::{Effect, ObjectChange, Repetition, Tally};
 use cairn_model::limits::{MIB, PUT_LEN_MAX};
 use cairn_remote::body::{self, ObjectBody};
-use cairn_remote::s3::{AnswerBody, Ask, Piece, Store, fault, is_fault, of_version};
+use cairn_remote::s3::{AnswerBody, Ask, Piece, Store, fault, of_version};
 use cairn_s3::api::object_tagging;
 use cairn_s3::client::StoredVersion;
 use cairn_s3::encryption::RequestedEncryption;
@@ -157,7 +157,7 @@ fn busy() -> S3Error {
 }
 
 pub(super) fn is_denied_here(error: &S3Error) -> bool {
-    error.code() == Code::AccessDenied && !is_fault(error)
+    error.code() == Code::AccessDenied && !error.is_of_other_store()
 }
 
 /// Returns whether a transfer has failed because the key was changed here since, so that the versions have to be
@@ -178,7 +178,7 @@ fn can_be_mended(error: &S3Error) -> bool {
         error.code(),
         Code::KmsDisabled | Code::KmsInvalidState | Code::KmsNotFound | Code::QuotaExceeded
     );
-    is_known || (may_pass(error) && !is_fault(error))
+    is_known || (may_pass(error) && !error.is_of_other_store())
 }
 
 /// Returns the error of a transfer, without the wording for clients that upload. A body that ends early or is too slow

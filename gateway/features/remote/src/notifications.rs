@@ -22,7 +22,7 @@ use futures_util::future::BoxFuture;
 pub use self::target::NotificationTarget;
 
 use self::webhook::Webhook;
-use crate::outbound::{self, HttpClient, HttpServer, OUT_OF_REACH};
+use crate::outbound::{self, HttpClient, HttpServer, OutboundError};
 use crate::trust::TrustedCertificates;
 
 /// The number of lanes of a target. Each sends one message at a time.
@@ -117,11 +117,8 @@ impl Server {
     }
 
     /// Adds to an error how the server can be reached.
-    fn explain(&self, why: String) -> String {
-        if why == OUT_OF_REACH && !self.allows_private {
-            format!("{why}: private addresses need --notify-private-addresses")
-        } else {
-            why
-        }
+    fn explain(&self, error: OutboundError) -> String {
+        let advice = "private addresses need --notify-private-addresses";
+        error.advise((!self.allows_private).then_some(advice))
     }
 }

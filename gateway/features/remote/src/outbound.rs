@@ -22,8 +22,37 @@ pub use self::no_proxy::ProxyExceptions;
 pub use self::proxy::{OutboundProxy, ProxyMode};
 use crate::trust::{ServerName, TrustedCertificates};
 
-/// The error for a host with no address that the caller accepts.
-pub(crate) const OUT_OF_REACH: &str = "the server does not connect to this address";
+/// Why another server has not responded.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum OutboundError {
+    /// The host has no address that the caller accepts.
+    #[error("the server does not connect to this address")]
+    OutOfReach,
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl OutboundError {
+    /// Returns the text. If the address was refused, the text ends with the `advice`, if there is any.
+    pub(crate) fn advise(self, advice: Option<&str>) -> String {
+        match (&self, advice) {
+            (Self::OutOfReach, Some(advice)) => format!("{self}: {advice}"),
+            _ => self.to_string(),
+        }
+    }
+}
+
+impl From<String> for OutboundError {
+    fn from(why: String) -> Self {
+        Self::Failed(why)
+    }
+}
+
+impl From<OutboundError> for String {
+    fn from(error: OutboundError) -> Self {
+        error.to_string()
+    }
+}
 
 /// Returns whether an address belongs to the machine itself or to a private network.
 pub(crate) fn is_internal(address: IpAddr) -> bool {
@@ -58,12 +87,12 @@ pub(crate) async fn find(
     host: &str,
     port: u16,
     may_reach: impl Fn(IpAddr) -> bool,
-) -> Result<Vec<SocketAddr>, String> {
+) -> Result<Vec<SocketAddr>, OutboundError> {
     let found = tokio::net::lookup_host((host, port)).await;
     let found = found.map_err(|_| "its host name cannot be resolved".to_owned())?;
     let allowed: Vec<SocketAddr> = found.filter(|address| may_reach(address.ip())).collect();
     if allowed.is_empty() {
-        Err(OUT_OF_REACH.to_owned())
+        Err(OutboundError::OutOfReach)
     } else {
         Ok(allowed)
     }
@@ -74,9 +103,9 @@ pub(crate) async fn connect(
     host: &str,
     port: u16,
     may_reach: impl Fn(IpAddr) -> bool,
-) -> Result<TcpStream, String> {
+) -> Result<TcpStream, OutboundError> {
     let allowed = find(host, port, may_reach).await?;
-    sockets::connect_any(allowed, &RealClock::new(), connect_to).await
+    Ok(sockets::connect_any(allowed, &RealClock::new(), connect_to).await?)
 }
 
 async fn connect_to(address: SocketAddr) -> Result<TcpStream, String> {

@@ -36,7 +36,7 @@ pub use part_numbers::{Numbered, numbered};
 pub use versions::Keys;
 pub use writes::{Answer, Call, Outgoing, Payload};
 
-use crate::outbound::{HttpClient, HttpServer, OUT_OF_REACH, may_reach};
+use crate::outbound::{HttpClient, HttpServer, OutboundError, may_reach};
 use crate::trust::TrustedCertificates;
 
 /// The maximum time until the other store begins to answer.
@@ -122,17 +122,9 @@ fn invalid(message: impl Into<Cow<'static, str>>) -> S3Error {
     S3Error::because(Code::InvalidArgument, message)
 }
 
-/// Notes that the other store is the cause of an error.
-const CAUSE: &str = "the other store";
-
 /// Returns an error that the other store has caused.
 pub fn fault(code: Code, message: impl Into<Cow<'static, str>>) -> S3Error {
-    S3Error::because(code, message).noting(CAUSE)
-}
-
-/// Returns whether the other store has caused an error, and not this one.
-pub fn is_fault(error: &S3Error) -> bool {
-    error.note() == Some(CAUSE)
+    S3Error::because(code, message).of_other_store()
 }
 
 fn unavailable(why: &str) -> S3Error {
@@ -226,9 +218,9 @@ impl Store {
         }
         let answered = tokio::select! {
             answered = self.client.send_repeatable(|| self.request(ask)) => answered,
-            () = self.clock.sleep(PATIENCE) => Err("it does not answer".to_owned()),
+            () = self.clock.sleep(PATIENCE) => Err("it does not answer".to_owned().into()),
         };
-        let answer = answered.map_err(|why| self.explain(&why))?;
+        let answer = answered.map_err(|error| self.explain(error))?;
         if answer
             .headers()
             .get(SERVER)
@@ -437,15 +429,12 @@ impl Store {
     }
 
     /// Returns the error for a request without an answer.
-    fn explain(&self, why: &str) -> S3Error {
-        if why != OUT_OF_REACH {
-            unavailable(why)
-        } else if self.allows_private {
-            invalid(format!("from: {why}"))
-        } else {
-            invalid(format!(
-                "from: {why}: private addresses need --import-private-addresses"
-            ))
+    fn explain(&self, error: OutboundError) -> S3Error {
+        let advice =
+            (!self.allows_private).then_some("private addresses need --import-private-addresses");
+        match error {
+            OutboundError::OutOfReach => invalid(format!("from: {}", error.advise(advice))),
+            OutboundError::Failed(why) => unavailable(&why),
         }
     }
 }
@@ -581,7 +570,9 @@ mod tests {
 
     #[test]
     fn a_private_address_names_the_option() {
-        let refused = store("http://127.0.0.1:1").unwrap().explain(OUT_OF_REACH);
+        let refused = store("http://127.0.0.1:1")
+            .unwrap()
+            .explain(OutboundError::OutOfReach);
         assert_eq!(refused.code(), Code::InvalidArgument);
         assert!(refused.message().contains("--import-private-addresses"));
     }

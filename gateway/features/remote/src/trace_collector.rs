@@ -106,7 +106,7 @@ impl Collector {
             .header(CONTENT_TYPE, "application/x-protobuf")
             .body(Full::new(body))
             .map_err(|error| error.to_string())?;
-        let status = client.send(request).await?.status();
+        let status = client.send(request).await.map_err(String::from)?.status();
         if status.is_success() {
             Ok(())
         } else {

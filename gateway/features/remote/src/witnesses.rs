@@ -82,13 +82,11 @@ impl WitnessNetwork for OverHttp {
             .header(USER_AGENT, "Cairn")
             .body(Full::new(Bytes::from(body.unwrap_or_default())));
         let request = request.map_err(|error| error.to_string())?;
-        let response = client.send(request).await.map_err(|why| {
-            if why == outbound::OUT_OF_REACH {
-                format!("{why}: private addresses need --witness-private-addresses")
-            } else {
-                why
-            }
-        })?;
+        let advice = Some("private addresses need --witness-private-addresses");
+        let response = client
+            .send(request)
+            .await
+            .map_err(|error| error.advise(advice))?;
         let status = response.status().as_u16();
         let body = Limited::new(response.into_body(), PROOF_LEN_MAX)
             .collect()

@@ -3,7 +3,6 @@
 use cairn_api::imports::{FoundOmissions, Omission, OmissionKind, OmissionRepair, OmissionState};
 use cairn_api::shell_word;
 use cairn_job_runner::Failure;
-use cairn_remote::s3::is_fault;
 use cairn_s3::{Code, S3Error};
 use cairn_service::Service;
 use serde::{Deserialize, Serialize};
@@ -215,7 +214,7 @@ impl BucketOmissions<'_> {
     fn of_setting(&self, gap: &SettingGap) -> Omission {
         let name = format!("{}?{}{}", self.specification.to, gap.parameter, gap.part);
         let mut reason = gap.error.message().to_owned();
-        if is_fault(&gap.error) {
+        if gap.error.is_of_other_store() {
             reason.insert_str(0, "The setting of the source is unknown. ");
         }
         let remedy = gap

@@ -147,7 +147,7 @@ async fn read(wanted: Wanted<'_>) -> Result<Bytes, FetchError> {
     let tls = (!is_plain).then(|| TrustedCertificates::Thumbprints(wanted.thumbprints.to_vec()));
     let may_reach = move |address| may_reach(address, is_plain, is_foreign);
     let client = HttpClient::new(HttpServer { host, port, tls }, may_reach);
-    let response = client.send(request).await?;
+    let response = client.send(request).await.map_err(String::from)?;
     let status = response.status();
     if status != StatusCode::OK {
         return Err(FetchError::Status(status));

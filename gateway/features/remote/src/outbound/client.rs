@@ -28,6 +28,7 @@ use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::TcpStream;
 
+use super::OutboundError;
 use super::proxy::{self, OutboundProxy};
 use crate::trust::TrustedCertificates;
 use crate::tuning;
@@ -101,7 +102,10 @@ where
     }
 
     /// Sends a request at most once. Returns why there is no response, if there is none.
-    pub(crate) async fn send(&self, request: Request<B>) -> Result<Response<Incoming>, String> {
+    pub(crate) async fn send(
+        &self,
+        request: Request<B>,
+    ) -> Result<Response<Incoming>, OutboundError> {
         let sending = self.pool.request(self.addressed(request)?);
         outcome(sending.await)
     }
@@ -111,7 +115,7 @@ where
     pub(crate) async fn send_repeatable(
         &self,
         request: impl Fn() -> Result<Request<B>, String>,
-    ) -> Result<Response<Incoming>, String> {
+    ) -> Result<Response<Incoming>, OutboundError> {
         let sending = self.pool.request(self.addressed(request()?)?);
         let sent = sending.await;
         if !sent.as_ref().is_err_and(was_on_kept_connection) {
@@ -149,17 +153,21 @@ where
 #[derive(Clone, Default)]
 struct HasAnswered(Arc<AtomicBool>);
 
-fn outcome(sent: Result<Response<Incoming>, legacy::Error>) -> Result<Response<Incoming>, String> {
+fn outcome(
+    sent: Result<Response<Incoming>, legacy::Error>,
+) -> Result<Response<Incoming>, OutboundError> {
     let response = sent.map_err(|error| {
         let why = error.source().unwrap_or(&error);
-        if error.is_connect() {
-            why.to_string()
-        } else {
-            format!("HTTP failed: {why}")
+        match why.downcast_ref::<OutboundError>() {
+            Some(of_connector) => of_connector.clone(),
+            None if error.is_connect() => why.to_string().into(),
+            None => format!("HTTP failed: {why}").into(),
         }
     })?;
     if response.status() == StatusCode::PROXY_AUTHENTICATION_REQUIRED {
-        return Err("the proxy requires a valid user and password".to_owned());
+        return Err("the proxy requires a valid user and password"
+            .to_owned()
+            .into());
     }
     if let Some(HasAnswered(mark)) = response.extensions().get() {
         mark.store(true, Ordering::Relaxed);
@@ -205,7 +213,7 @@ impl Connector {
         }
     }
 
-    async fn open(self, uri: Uri) -> Result<Socket, String> {
+    async fn open(self, uri: Uri) -> Result<Socket, OutboundError> {
         let HttpServer { host, port, tls } = self.server.as_ref();
         let route = self.route(&uri);
         let is_forwarded = matches!(route, Route::Forwarded(_));
@@ -227,7 +235,7 @@ impl Connector {
         })
     }
 
-    async fn connect_checked(&self, uri: &Uri) -> Result<TcpStream, String> {
+    async fn connect_checked(&self, uri: &Uri) -> Result<TcpStream, OutboundError> {
         let HttpServer { host, port, .. } = self.server.as_ref();
         let allowed = super::find(host, *port, |address| (self.may_reach)(address)).await?;
         let connect = |address| {
@@ -240,16 +248,16 @@ impl Connector {
                 }
             }
         };
-        sockets::connect_any(allowed, &RealClock::new(), connect).await
+        Ok(sockets::connect_any(allowed, &RealClock::new(), connect).await?)
     }
 }
 
 impl tower::Service<Uri> for Connector {
     type Response = Socket;
-    type Error = String;
-    type Future = BoxFuture<'static, Result<Socket, String>>;
+    type Error = OutboundError;
+    type Future = BoxFuture<'static, Result<Socket, OutboundError>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), String>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), OutboundError>> {
         Poll::Ready(Ok(()))
     }
 
@@ -260,7 +268,7 @@ impl tower::Service<Uri> for Connector {
         Box::pin(async move {
             tokio::select! {
                 opened = opening => opened,
-                () = patience => Err("it does not answer".to_owned()),
+                () = patience => Err("it does not answer".to_owned().into()),
             }
         })
     }
@@ -369,6 +377,19 @@ mod tests {
         assert!(failures > 0);
     }
 
+    #[tokio::test]
+    async fn a_refused_address_keeps_its_kind_through_the_pool() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = HttpServer {
+            host: "127.0.0.1".to_owned(),
+            port: listener.local_addr().unwrap().port(),
+            tls: None,
+        };
+        let client: HttpClient = HttpClient::new(server, |_| false);
+        let refused = client.send(Request::default()).await.unwrap_err();
+        assert_eq!(refused, OutboundError::OutOfReach);
+    }
+
     /// Returns the first request that a proxy gets when names are left to it.
     async fn seen_by_proxy(method: &str, client: HttpClient) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -393,7 +414,7 @@ mod tests {
             .uri("/a?b")
             .body(Full::default());
         let why = client.send(request.unwrap()).await.unwrap_err();
-        assert!(why.starts_with("the proxy"), "{why}");
+        assert!(why.to_string().starts_with("the proxy"), "{why}");
         refuse.await.unwrap()
     }
 

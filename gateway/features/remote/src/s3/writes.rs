@@ -18,7 +18,6 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full, Limited, StreamBody};
 
 use super::{DOCUMENT_LEN_MAX, Store};
-use crate::outbound::OUT_OF_REACH;
 
 /// The body of a request to another store.
 pub type Outgoing = UnsyncBoxBody<Bytes, std::io::Error>;
@@ -174,14 +173,8 @@ impl Store {
         signed.map_err(|error| error.to_string())?;
         let request = Request::from_parts(head, payload.into_body());
         let response = self.client.send(request).await;
-        Answer::read(response.map_err(|why| self.advise(why))?).await
-    }
-
-    fn advise(&self, why: String) -> String {
-        if why == OUT_OF_REACH && !self.allows_private {
-            format!("{why}: private addresses need --replication-private-addresses")
-        } else {
-            why
-        }
+        let advice = (!self.allows_private)
+            .then_some("private addresses need --replication-private-addresses");
+        Answer::read(response.map_err(|error| error.advise(advice))?).await
     }
 }

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::VaultSettings;
-use crate::outbound::{HttpClient, HttpServer, OUT_OF_REACH, is_special};
+use crate::outbound::{HttpClient, HttpServer, is_special};
 use crate::secret::Secret;
 use crate::trust::TrustedCertificates;
 
@@ -84,13 +84,9 @@ impl Client {
         let sent = self
             .http
             .send_repeatable(|| self.request(path, token, &body));
-        let response = sent.await.map_err(|why| {
-            if why == OUT_OF_REACH && !self.settings.is_secure() {
-                format!("{why}: Vault on another machine needs https://")
-            } else {
-                why
-            }
-        })?;
+        let advice =
+            (!self.settings.is_secure()).then_some("Vault on another machine needs https://");
+        let response = sent.await.map_err(|error| error.advise(advice))?;
         let status = response.status();
         let body = Limited::new(response.into_body(), ANSWER_LEN_MAX);
         let body = body.collect().await;
