@@ -6,8 +6,7 @@ use cairn_objects::S3Error;
 use cairn_rpc::sites::Unreachable;
 use cairn_wire::metadata::Refusal;
 
-/// The refusal by which a site learns of its removal. All releases must use these words.
-pub(crate) const REMOVED: &str = "the caller was removed from the sites";
+use crate::peer_refusal::PeerRefusal;
 
 /// Why a step of the exchange has failed. Operators see the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -15,7 +14,7 @@ pub(crate) enum ExchangeFault {
     #[error("it cannot be reached: {0}")]
     Unreachable(#[from] Unreachable),
     #[error("it answers: {0}")]
-    Refused(String),
+    Refused(PeerRefusal),
     #[error("its answer is invalid: {0}")]
     Invalid(&'static str),
     /// What was received can never be merged, so the receiver begins again at its vector.

@@ -63,6 +63,7 @@ mod orders;
 mod owed;
 mod pacer;
 mod parting;
+mod peer_refusal;
 mod peer_routes;
 mod position;
 mod puller;

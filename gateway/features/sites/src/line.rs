@@ -17,11 +17,12 @@ use cairn_world::lock;
 use tokio::sync::{OwnedMutexGuard, Semaphore, watch};
 
 use crate::absence::STANDSTILL_MS;
-use crate::error::{ExchangeFault, REMOVED, UNEXPECTED, printable};
+use crate::error::{ExchangeFault, UNEXPECTED, printable};
 use crate::failover::StoredNotes;
 use crate::line_state::LineState;
 use crate::messages::PeerAnswer;
 use crate::pacer::BandwidthPacer;
+use crate::peer_refusal::RefusalCause;
 use crate::room::RoomGate;
 use crate::secrets::SiteKeys;
 use crate::{Exchange, batch, floor, local_options, members, tuning};
@@ -141,7 +142,8 @@ impl PeerLine {
     pub(crate) fn note(&self, fault: Option<&ExchangeFault>) {
         let site = self.peer.name.as_str();
         let problem = fault.map(|fault| printable(&fault.to_string()));
-        if matches!(fault, Some(ExchangeFault::Refused(why)) if why == REMOVED) {
+        if matches!(fault, Some(ExchangeFault::Refused(refusal)) if refusal.cause == RefusalCause::Removed)
+        {
             lock(&self.state).is_removed = true;
         }
         let before = std::mem::replace(&mut lock(&self.state).problem, problem.clone());

@@ -10,6 +10,7 @@ use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Request, Response};
 
 use crate::error::{ExchangeFault, UNEXPECTED, printable};
+use crate::peer_refusal::PeerRefusal;
 
 /// Returns the request for a call.
 pub(crate) fn encoded(call: Call) -> Bytes {
@@ -35,7 +36,9 @@ impl PeerAnswer {
         }
         let response = Response::from_bytes(payload).map_err(|_| UNEXPECTED)?;
         match response.outcome {
-            Some(Outcome::Refusal(why)) => Err(ExchangeFault::Refused(printable(&why))),
+            Some(Outcome::Refusal(why)) => {
+                Err(ExchangeFault::Refused(PeerRefusal::parse(printable(&why))))
+            }
             Some(Outcome::NotRelayed(why)) => Err(Unreachable(printable(&why)).into()),
             Some(outcome) => Ok(Self::Other(outcome)),
             None => Err(UNEXPECTED),

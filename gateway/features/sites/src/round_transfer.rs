@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_data::session::Entered;
-use cairn_objects::Code;
-use cairn_service::chunks::HAS_BEEN_DELETED;
 use cairn_wire::metadata::change_rounds::Step;
 use cairn_wire::metadata::{AttachContent, Content, QueueName, SharedVersion, WantedRow};
 
 use crate::contents::{ChunkTurns, PeerContents};
 use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::line::PeerLine;
+use crate::peer_refusal::RefusalCause;
 use crate::transfer::CurrentVersion;
 use crate::{entries, tuning};
 
@@ -43,27 +42,6 @@ impl From<ExchangeFault> for RowFault {
     }
 }
 
-/// What a peer says about a chunk that it does not send.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Absence {
-    Deleted,
-    Lost,
-    Unknown,
-}
-
-impl Absence {
-    /// Refusals are text.
-    fn of(refusal: &str) -> Self {
-        if refusal.contains(HAS_BEEN_DELETED) {
-            Self::Deleted
-        } else if refusal.contains(Code::DataLost.message()) {
-            Self::Lost
-        } else {
-            Self::Unknown
-        }
-    }
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Owed,
@@ -72,13 +50,13 @@ enum Verdict {
 }
 
 /// Decides about a version that the peer still has, but whose chunks it does not send.
-fn verdict(absence: Absence, duty: SenderDuty, failing_for: Duration) -> Verdict {
-    match (absence, duty) {
+fn verdict(cause: RefusalCause, duty: SenderDuty, failing_for: Duration) -> Verdict {
+    match (cause, duty) {
         // An annotation may have been replaced.
-        (Absence::Deleted, SenderDuty::MayHold) => Verdict::SealAgain,
-        (Absence::Deleted | Absence::Lost, _) => Verdict::Owed,
-        (Absence::Unknown, _) if failing_for >= tuning::UNREADABLE_PATIENCE => Verdict::Owed,
-        (Absence::Unknown, _) => Verdict::Retry,
+        (RefusalCause::Deleted, SenderDuty::MayHold) => Verdict::SealAgain,
+        (RefusalCause::Deleted | RefusalCause::Lost, _) => Verdict::Owed,
+        _ if failing_for >= tuning::UNREADABLE_PATIENCE => Verdict::Owed,
+        _ => Verdict::Retry,
     }
 }
 
@@ -107,9 +85,9 @@ impl RoundTransfer {
             }
             Err(fault) => fault,
         };
-        let absence = match &fault {
-            ExchangeFault::Refused(why) => Absence::of(why),
-            ExchangeFault::Invalid(_) => Absence::Unknown,
+        let cause = match &fault {
+            ExchangeFault::Refused(refusal) => refusal.cause,
+            ExchangeFault::Invalid(_) => RefusalCause::Unknown,
             ExchangeFault::Unreachable(_)
             | ExchangeFault::Outdated(_)
             | ExchangeFault::BelowFloor(_)
@@ -122,7 +100,7 @@ impl RoundTransfer {
             Some(_) => {}
         }
         let problem = format!("{} does not arrive: {fault}", path_of(&version));
-        match verdict(absence, self.duty, self.failing_for) {
+        match verdict(cause, self.duty, self.failing_for) {
             Verdict::SealAgain => Err(RowFault::Superseded),
             Verdict::Retry => Err(RowFault::Unavailable(problem)),
             Verdict::Owed => {
@@ -161,16 +139,16 @@ mod tests {
 
     #[test]
     fn a_version_is_owed_only_if_waiting_or_a_later_moment_cannot_help() {
-        use {Absence::*, SenderDuty::*, Verdict::*};
-        for (absence, duty, seconds, expected) in [
+        use {RefusalCause::*, SenderDuty::*, Verdict::*};
+        for (cause, duty, seconds, expected) in [
             (Lost, MayHold, 0, Owed),
             (Deleted, MayHold, 9_999, SealAgain),
             (Deleted, Holds, 0, Owed),
             (Unknown, Holds, 599, Retry),
             (Unknown, MayHold, 600, Owed),
         ] {
-            let found = verdict(absence, duty, Duration::from_secs(seconds));
-            assert_eq!(found, expected, "{absence:?} {duty:?} {seconds}");
+            let found = verdict(cause, duty, Duration::from_secs(seconds));
+            assert_eq!(found, expected, "{cause:?} {duty:?} {seconds}");
         }
     }
 }

@@ -10,7 +10,6 @@ use cairn_rpc::quic::{self, PublicKey};
 use cairn_rpc::sites::{
     Priority, SiteCaller, SiteConnection, SiteResponse, SiteServer, SiteTunnel,
 };
-use cairn_service::chunks::HAS_BEEN_DELETED;
 use cairn_wire::Codec as _;
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::change_rounds::Step;
@@ -22,12 +21,13 @@ use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Batch, Held, Probe, ReadPiece, Relay, Request, Response, SiteNotes};
 use prost::Message as _;
 
-use crate::error::{ExchangeFault, REMOVED};
+use crate::error::ExchangeFault;
 use crate::line_state::LineState;
 use crate::members::{SiteMembers, address_of};
 use crate::messages::encoded;
+use crate::peer_refusal::{REMOVED, deleted_version};
 use crate::secrets::SiteKeys;
-use crate::{Exchange, SiteError, batch, documents, entries, failover, orders, position, tuning};
+use crate::{Exchange, SiteError, batch, entries, failover, orders, position, tuning};
 
 const UNKNOWN: &str = "the request is unknown; the site may need an upgrade";
 
@@ -240,10 +240,7 @@ impl PeerServer {
                     .await?
                     .pages
                     .pop();
-                urgent(page.map_or_else(
-                    || refusal(&format!("the version {HAS_BEEN_DELETED}")),
-                    Outcome::Page,
-                ))
+                urgent(page.map_or_else(|| refusal(&deleted_version()), Outcome::Page))
             }
             Call::Digest(query) => urgent(Outcome::Digest(metadata.digest(query).await?)),
             Call::Scan(query) => urgent(Outcome::Scanned(metadata.scan(query).await?)),
@@ -309,7 +306,7 @@ impl PeerServer {
             keys.export(delta, service.entropy.as_ref())?;
             delta.head.get_or_insert_default().level = LEVEL_FLOOR;
         }
-        let line: LineState = documents::read(service, &documents::of_line(receiver)).await?;
+        let line = LineState::read(service, receiver).await?;
         let notes = SiteNotes {
             options: self.exchange.compared_options().await,
             repair: Some(orders::read(service, receiver).await?),
