@@ -41,7 +41,7 @@ impl TransferRun<'_> {
         let name = from.key.rsplit('/').next().unwrap_or_default();
         let to = to.joined(if to.is_folder() { name } else { "" });
         self.copy_one(from, &to)?;
-        self.check_quotas(&to.bucket)
+        self.forecast.check_quotas(&to.bucket)
     }
 
     /// Copies the included objects in a folder, one page of the listing at a time. Those that fail are reported and
@@ -66,7 +66,7 @@ impl TransferRun<'_> {
             Ok(())
         };
         check_outside(&to)?;
-        let listed = self.each_listed(&from, filter, |names| {
+        let listed = self.store.each_listed(&from, filter, |names| {
             // The root of a bucket cannot have a folder marker.
             let names = names
                 .iter()
@@ -77,7 +77,7 @@ impl TransferRun<'_> {
                 match check_outside(&target)
                     .and_then(|()| self.copy_one(&from.joined(name), &target))
                 {
-                    Err(error) if error.why.starts_with("NoSuchBucket") => return Err(error),
+                    Err(error) if error.is_caused_by("NoSuchBucket") => return Err(error),
                     Err(error) => self.progress.fail(&error),
                     Ok(()) => {}
                 }
@@ -88,13 +88,11 @@ impl TransferRun<'_> {
         if listed == 0 && !from.key.is_empty() {
             return Err(TransferError::new(&from, "no object has this prefix"));
         }
-        self.check_quotas(&to.bucket)
+        self.forecast.check_quotas(&to.bucket)
     }
 
     fn copy_one(&self, from: &ObjectName, to: &ObjectName) -> Result<()> {
-        let source = self
-            .head(from)
-            .map_err(|error| TransferError::new(from, error))?;
+        let source = self.head(from).map_err(|error| error.concerning(from))?;
         self.count(to, self.write_copy(from, &source, to))
     }
 
@@ -121,9 +119,9 @@ impl TransferRun<'_> {
             if self.wanted.headers.is_empty()
                 && !headers.keys().any(|name| name.starts_with(ENCRYPTION))
             {
-                writer.check_permission("s3:PutObject", to)?;
+                writer.forecast.check_permission("s3:PutObject", to)?;
             }
-            self.plan_write(source.size, replaced);
+            self.forecast.plan_write(source.size, replaced);
         } else if source.size > PUT_LEN_MAX {
             if source.headers.contains_key(TAG_COUNT) {
                 headers.insert("x-amz-tagging".into(), writer.tags(from, version_id)?);

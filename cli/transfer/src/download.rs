@@ -15,7 +15,7 @@ use crate::delta::ChunkRebuilder;
 use crate::equal_files::EqualFile;
 use crate::files::{self, OpenFile, about, found};
 use crate::head::{ObjectHead, PartChecks};
-use crate::listing::{ChunkList, IS_ENCRYPTED, ObjectPiece};
+use crate::listing::{ChunkList, ChunkObstacle, ObjectPiece};
 use crate::plain::PART_LEN;
 use crate::store::sha256;
 use crate::upload::SMALL_LEN_MAX;
@@ -24,8 +24,6 @@ use crate::{HeaderList, ObjectName, Result, TransferError, TransferRun};
 
 /// After this many attempts, a chunk is read through S3.
 const CHUNK_ATTEMPTS: u32 = 5;
-const HAS_RANGES: &str =
-    "it travels whole, because it has ranges of chunks, which need the permission cairn:UseChunks";
 
 struct Download<'a> {
     run: &'a TransferRun<'a>,
@@ -118,14 +116,14 @@ impl<'a> Download<'a> {
         let head = run.head(object)?;
         let mut chunks = ChunkList::default();
         if head.is_encrypted() {
-            chunks.obstacle = Some(IS_ENCRYPTED);
+            chunks.obstacle = Some(ChunkObstacle::Encrypted);
         } else if head.size > SMALL_LEN_MAX || head.checksum().is_none() {
             chunks = run.store.chunks(object, Some(&head.etag))?;
         }
         // Only the checksum of the whole object can verify such pieces.
         if chunks.pieces.iter().any(ObjectPiece::is_hidden) {
             chunks.pieces.clear();
-            chunks.obstacle = Some(HAS_RANGES);
+            chunks.obstacle = Some(ChunkObstacle::HiddenRanges);
         }
         Ok(Self {
             run,
@@ -186,11 +184,11 @@ impl<'a> Download<'a> {
                 .inspect_err(discard)?;
             self.run.progress.add(self.head.size, 0);
         } else if self.chunks.pieces.is_empty() {
-            if let Some(why) = self.chunks.obstacle
+            if let Some(obstacle) = self.chunks.obstacle
                 && old.is_some()
                 && self.head.size > SMALL_LEN_MAX
             {
-                self.run.progress.explain(self.object, why);
+                self.run.progress.explain(self.object, obstacle.text());
             }
             self.in_ranges(&file, target).inspect_err(discard)?;
         } else {

@@ -12,6 +12,8 @@ pub struct TransferError {
     pub why: String,
     /// Whether the transfer is over. Otherwise it was interrupted, and the next one can continue it.
     pub(crate) is_final: bool,
+    /// The error that `why` quotes.
+    pub(crate) source: Option<Box<TransferError>>,
 }
 
 impl TransferError {
@@ -20,7 +22,22 @@ impl TransferError {
             what: what.to_string(),
             why: why.to_string(),
             is_final: false,
+            source: None,
         }
+    }
+
+    /// Names the object that the error concerns.
+    pub(crate) fn concerning(self, object: impl Display) -> Self {
+        let named = Self::new(object, &self);
+        let source = Some(Box::new(self));
+        Self { source, ..named }
+    }
+
+    /// Whether this error quotes a refusal with this code.
+    pub(crate) fn is_caused_by(&self, code: &str) -> bool {
+        self.source
+            .as_ref()
+            .is_some_and(|source| source.what == code)
     }
 
     pub(crate) fn is_denied(&self) -> bool {

@@ -6,13 +6,7 @@ use serde::Deserialize;
 
 use crate::head::doubts_data;
 use crate::store::NO_HEADERS;
-use crate::{
-    HeaderList, NameFilter, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped,
-};
-
-pub(crate) const IS_ENCRYPTED: &str = "it travels whole, because it is encrypted";
-pub(crate) const IS_DENIED: &str = "it travels whole, because the store denies its chunks. Either a policy restricts the transfer, or the bucket belongs to another account";
-const IS_UNLISTED: &str = "it travels whole, because the store does not list its chunks";
+use crate::{HeaderList, NameFilter, ObjectName, RemoteStore, Result, TransferError, escaped};
 
 /// A bucket of the account.
 #[derive(Debug, Deserialize)]
@@ -102,11 +96,35 @@ struct ChunkPage {
     next: Option<u64>,
 }
 
+/// Why an object travels whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChunkObstacle {
+    Encrypted,
+    Denied,
+    Unlisted,
+    HiddenRanges,
+}
+
+impl ChunkObstacle {
+    pub(crate) fn text(self) -> &'static str {
+        match self {
+            Self::Encrypted => "it travels whole, because it is encrypted",
+            Self::Denied => {
+                "it travels whole, because the store denies its chunks. Either a policy restricts the transfer, or the bucket belongs to another account"
+            }
+            Self::Unlisted => "it travels whole, because the store does not list its chunks",
+            Self::HiddenRanges => {
+                "it travels whole, because it has ranges of chunks, which need the permission cairn:UseChunks"
+            }
+        }
+    }
+}
+
 /// What the chunk API says about a key.
 #[derive(Debug, Default)]
 pub(crate) struct ChunkList {
     /// Why a new object cannot be made of chunks.
-    pub(crate) obstacle: Option<&'static str>,
+    pub(crate) obstacle: Option<ChunkObstacle>,
     /// The pieces that cover the object. There are none if they are not known.
     pub(crate) pieces: Vec<ObjectPiece>,
 }
@@ -234,16 +252,18 @@ impl RemoteStore<'_> {
             let Ok(page) = serde_json::from_slice::<ChunkPage>(&answer.body) else {
                 return Ok(without_pieces(
                     match answer.json("/error/details/accepts_chunks") {
-                        Some(accepts) => (accepts.as_bool() != Some(true)).then_some(IS_ENCRYPTED),
-                        None if answer.status == 403 => Some(IS_DENIED),
-                        None => Some(IS_UNLISTED),
+                        Some(accepts) => {
+                            (accepts.as_bool() != Some(true)).then_some(ChunkObstacle::Encrypted)
+                        }
+                        None if answer.status == 403 => Some(ChunkObstacle::Denied),
+                        None => Some(ChunkObstacle::Unlisted),
                     },
                 ));
             };
             if page.encrypted {
-                return Ok(without_pieces(Some(IS_ENCRYPTED)));
+                return Ok(without_pieces(Some(ChunkObstacle::Encrypted)));
             }
-            let obstacle = (!page.accepts_chunks).then_some(IS_ENCRYPTED);
+            let obstacle = (!page.accepts_chunks).then_some(ChunkObstacle::Encrypted);
             if Some(page.etag.as_str()) != etag {
                 return Ok(without_pieces(obstacle));
             }
@@ -265,9 +285,7 @@ impl RemoteStore<'_> {
             end = page_end;
         }
     }
-}
 
-impl TransferRun<'_> {
     /// Passes the included names below a folder to `step`, one page at a time. Returns the number of listed objects,
     /// including the excluded ones.
     pub(crate) fn each_listed(
@@ -279,7 +297,7 @@ impl TransferRun<'_> {
         let mut listed = 0;
         let mut token = None;
         loop {
-            let page = self.store.page(folder, true, token.as_deref());
+            let page = self.page(folder, true, token.as_deref());
             let page =
                 page.map_err(|error| TransferError::new(format!("listing {folder}"), error))?;
             listed += page.objects.len() as u64;

@@ -14,7 +14,7 @@ pub struct TransferRun<'a> {
     pub(crate) store: &'a RemoteStore<'a>,
     pub(crate) wanted: WantedAttributes,
     pub(crate) is_dry: bool,
-    pub(crate) forecast: Forecast,
+    pub(crate) forecast: Forecast<'a>,
     pub(crate) progress: TransferProgress<'a>,
 }
 
@@ -32,13 +32,13 @@ impl<'a> TransferRun<'a> {
             store,
             wanted,
             is_dry,
-            forecast: Forecast::default(),
+            forecast: Forecast::new(store),
             progress: TransferProgress::new(store.output),
         }
     }
 
     pub(crate) fn count<T>(&self, object: &ObjectName, outcome: Result<T>) -> Result<()> {
-        outcome.map_err(|error| TransferError::new(object, error))?;
+        outcome.map_err(|error| error.concerning(object))?;
         self.progress.add_file();
         Ok(())
     }

@@ -23,7 +23,7 @@ use crate::equal_files::EqualFile;
 use crate::files::{OpenFile, about};
 use crate::forecast::Replaced;
 use crate::head::ObjectHead;
-use crate::listing::{ChunkList, IS_DENIED, IS_ENCRYPTED, ObjectPiece};
+use crate::listing::{ChunkList, ChunkObstacle, ObjectPiece};
 use crate::plain::{OldObject, PART_LEN};
 use crate::store::NO_HEADERS;
 use crate::{HeaderList, ObjectName, Result, TransferError, TransferRun, content_types};
@@ -248,7 +248,7 @@ impl<'a> ObjectUpload<'a> {
         {
             Err(error) if has_chunks && error.is_denied() => {
                 self.run.progress.take_back(*self.counted.get_mut());
-                self.chunks.obstacle = Some(IS_DENIED);
+                self.chunks.obstacle = Some(ChunkObstacle::Denied);
                 self.write(file, self.route())
             }
             // The chunks of an interrupted upload of another content may have filled the quota. They are given up now.
@@ -273,9 +273,14 @@ impl<'a> ObjectUpload<'a> {
         }
         // A policy can demand headers, which the question cannot name.
         if !self.has_headers_of_s3() {
-            self.run.check_permission("s3:PutObject", self.object)?;
+            self.run
+                .forecast
+                .check_permission("s3:PutObject", self.object)?;
         }
-        self.run.plan_write(size, self.replaced);
+        self.run.forecast.plan_write(size, self.replaced);
+        if size > SMALL_LEN_MAX {
+            self.run.forecast.plan_chunks();
+        }
         Ok(())
     }
 
@@ -372,10 +377,10 @@ impl<'a> ObjectUpload<'a> {
             }
         };
         if self.headers.keys().any(|name| name.starts_with(ENCRYPTION)) {
-            return whole(IS_ENCRYPTED);
+            return whole(ChunkObstacle::Encrypted.text());
         }
         if let Some(obstacle) = self.chunks.obstacle {
-            return whole(obstacle);
+            return whole(obstacle.text());
         }
         if let Some(length) = self.fitting_block_length() {
             return UploadRoute::Blocks(length);

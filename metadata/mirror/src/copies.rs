@@ -6,7 +6,8 @@ use std::sync::Arc;
 use cairn_world::Disk;
 
 use super::replica::Lane;
-use super::replicas::{RETIRED, Replicas};
+use super::replicas::Replicas;
+use super::writer_thread::WriterFailure;
 use super::{MirrorError, refill};
 
 /// What a disk has of the metadata.
@@ -56,7 +57,7 @@ impl Copies {
             return CopyState::Absent;
         };
         match replica.failure() {
-            Some(why) => CopyState::Failed(why),
+            Some(why) => CopyState::Failed(why.to_string()),
             None if replica.is_complete() => CopyState::Complete,
             None if replica.is_fed() => CopyState::Filling,
             None => CopyState::Spare,
@@ -93,7 +94,7 @@ impl Copies {
     pub fn retire(&self, place: usize) {
         // As after a failure, no sync that the disk has missed returns before the superblocks leave the disk out.
         if let Some(replica) = self.replicas.at(place) {
-            replica.fail(RETIRED);
+            replica.fail(&WriterFailure::Retired);
         }
     }
 

@@ -13,7 +13,7 @@ use cairn_world::{
 use super::replica::Lane;
 use super::replicas::{self, Replicas};
 use super::source::{self, OpenFile};
-use super::writer_thread::{Files, Job};
+use super::writer_thread::{Files, Job, WriterFailure};
 
 /// Several disks that are used like one.
 #[derive(Debug)]
@@ -167,7 +167,8 @@ impl Disk for Mirrored {
             // A refill treats the lanes one after the other, so it begins again.
             let all = self.replicas.all();
             let filling = all.iter().filter(|one| one.is_fed() && !one.is_complete());
-            filling.for_each(|one| one.fail("files were moved during the copy"));
+            let moved = WriterFailure::Fault("files were moved during the copy".to_owned());
+            filling.for_each(|one| one.fail(&moved));
             self.replicas.wait(next)?;
         }
         let to = to.to_owned();

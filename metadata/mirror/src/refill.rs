@@ -20,7 +20,7 @@ use super::copying::{self, BLOCK_LEN};
 use super::replica::{Feed, Lane, Replica};
 use super::replicas::{self, FREE_PART, Replicas};
 use super::superblock::Found;
-use super::writer_thread::Files;
+use super::writer_thread::{Files, WriterFailure};
 use super::{LOCK, MirrorError};
 
 /// The name of a file until it is complete and synced.
@@ -118,7 +118,7 @@ pub(super) fn refill(
     drop(all);
     let filled = fill(replicas, &replica, from.as_ref(), was_complete);
     if let Err(error) = &filled {
-        replica.fail(&error.to_string());
+        replica.fail(&WriterFailure::Fault(error.to_string()));
     }
     // This also ends the feeds of a replica that has failed.
     filled.and(replicas.admit(&replica))?;

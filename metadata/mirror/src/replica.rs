@@ -11,7 +11,7 @@ use cairn_world::{Disk, DiskLock, Entropy, lock};
 
 use super::refill::Changes;
 use super::superblock::{self, Superblock};
-use super::writer_thread::WriterThread;
+use super::writer_thread::{WriterFailure, WriterThread};
 
 /// How long an operation of a disk may take before the mirror continues without the disk.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -130,7 +130,7 @@ impl Replica {
         self.threads().any(WriterThread::has_failed)
     }
 
-    pub(super) fn failure(&self) -> Option<String> {
+    pub(super) fn failure(&self) -> Option<WriterFailure> {
         self.threads().find_map(WriterThread::failure)
     }
 
@@ -139,14 +139,14 @@ impl Replica {
     }
 
     /// Writes nothing to the copy any more.
-    pub(super) fn fail(&self, why: &str) {
+    pub(super) fn fail(&self, why: &WriterFailure) {
         self.writers.iter().for_each(|writer| writer.fail(why));
     }
 
     /// Takes no further jobs. A queued superblock is still written, because other disks may have it already.
     pub(super) fn close(&self) {
-        let why = self.failure();
-        self.fail(why.as_deref().unwrap_or("it was closed"));
+        let closed = || WriterFailure::Fault("it was closed".to_owned());
+        self.fail(&self.failure().unwrap_or_else(closed));
         self.superblocks.close();
     }
 

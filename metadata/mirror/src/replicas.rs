@@ -12,15 +12,13 @@ use super::refill::Changes;
 use super::replica::{Feed, Lane, Replica};
 use super::source::Source;
 use super::superblock::{self, Found, Superblock};
-use super::writer_thread::{Job, WriterThread};
+use super::writer_thread::{Job, WriterFailure, WriterThread};
 use super::{Folders, copying, directory_of};
 
 /// A new copy leaves one fiftieth of its disk free. Later the copy creates no file while less than that is free,
 /// or less than [`FREE_MAX`] on a large disk: the last space is for deletes.
 pub(super) const FREE_PART: u64 = 50;
 const FREE_MAX: u64 = 32 << 20;
-/// The failure of a replica whose copy is not needed.
-pub(super) const RETIRED: &str = "the other disks have enough copies";
 
 /// The bytes that a copy leaves free on a disk of this size.
 pub(super) fn left_free(total: u64) -> u64 {
@@ -249,9 +247,9 @@ impl Replicas {
         let complete = &announced.superblock.complete;
         announced.were_complete.extend(complete);
         for replica in all.iter().filter(|one| !complete.contains(&one.number)) {
-            if let Some(why) = replica.failure()
+            if let Some(failure) = replica.failure()
                 && replica.set_complete(false)
-                && why != RETIRED
+                && let WriterFailure::Fault(why) = failure
             {
                 tracing::error!(
                     disk = directory_of(replica.disk.as_ref()),

@@ -28,6 +28,16 @@ pub(super) struct WriterThread {
     timeout: Duration,
 }
 
+/// Why a thread takes no further jobs.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum WriterFailure {
+    /// The copy is not needed.
+    #[error("the other disks have enough copies")]
+    Retired,
+    #[error("{0}")]
+    Fault(String),
+}
+
 #[derive(Debug, Default)]
 struct Shared {
     queue: Mutex<Queue>,
@@ -41,7 +51,7 @@ struct Queue {
     sent: u64,
     done: u64,
     /// Why no further job is carried out.
-    failed: Option<String>,
+    failed: Option<WriterFailure>,
     has_timed_out: bool,
     is_closed: bool,
     has_ended: bool,
@@ -85,7 +95,7 @@ impl WriterThread {
     /// The reason why a job failed.
     pub(super) fn wait(&self) -> Result<(), String> {
         Self::wait_for_all(&[self]);
-        self.failure().map_or(Ok(()), Err)
+        self.failure().map_or(Ok(()), |why| Err(why.to_string()))
     }
 
     /// Waits until each thread has done its queued jobs or has failed. Disks that hang together share one timeout.
@@ -100,7 +110,7 @@ impl WriterThread {
     }
 
     /// Why the thread carries out no further job.
-    pub(super) fn failure(&self) -> Option<String> {
+    pub(super) fn failure(&self) -> Option<WriterFailure> {
         self.shared.queue().failed.clone()
     }
 
@@ -123,14 +133,14 @@ impl WriterThread {
     /// Ends all waits as if the job in progress had taken too long.
     pub(super) fn time_out(&self, why: &str) {
         self.shared.queue().has_timed_out = true;
-        self.fail(why);
+        self.fail(&WriterFailure::Fault(why.to_owned()));
     }
 
     /// Drops the queued jobs, and takes no further ones.
-    pub(super) fn fail(&self, why: &str) {
+    pub(super) fn fail(&self, why: &WriterFailure) {
         let mut queue = self.shared.queue();
         if queue.failed.is_none() {
-            queue.fail(why.to_owned());
+            queue.fail(why.clone());
         }
         self.shared.changed.notify_all();
     }
@@ -170,7 +180,8 @@ impl WriterThread {
         }
         if queue.failed.is_none() {
             queue.has_timed_out = true;
-            queue.fail(format!("no response for {} s", self.timeout.as_secs()));
+            let why = format!("no response for {} s", self.timeout.as_secs());
+            queue.fail(WriterFailure::Fault(why));
             self.shared.changed.notify_all();
         }
         queue
@@ -178,7 +189,7 @@ impl WriterThread {
 }
 
 impl Queue {
-    fn fail(&mut self, why: String) {
+    fn fail(&mut self, why: WriterFailure) {
         self.failed = Some(why);
         self.jobs.clear();
         self.bytes = 0;
@@ -209,7 +220,7 @@ impl Shared {
             queue.done += 1;
             queue.bytes = queue.bytes.saturating_sub(bytes);
             if let (Err(error), None) = (done, &queue.failed) {
-                queue.fail(error.to_string());
+                queue.fail(WriterFailure::Fault(error.to_string()));
             }
             self.changed.notify_all();
         }

@@ -295,9 +295,7 @@ impl Archive {
         let previous = ids.iter().copied().rfind(|other| *other < meant);
         match (self.manifest(meant).await, previous) {
             (Err(error), Some(previous)) if error.kind() == ErrorKind::Damaged => {
-                Err(error.and(format_args!(
-                    "This backup is lost. Select the previous backup with `--backup {previous}`"
-                )))
+                Err(error.with_previous(previous))
             }
             (manifest, _) => Ok(Backup::new(context, manifest?)),
         }

@@ -7,10 +7,12 @@ pub(crate) type Read<T> = Result<Result<T, Fault>, ArchiveError>;
 
 /// An operation on a target has failed. The text names the target or the file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
+#[error("{}", self.explain("--backup"))]
 pub struct ArchiveError {
     kind: ErrorKind,
     text: String,
+    /// The backup before the one that is lost.
+    previous: Option<String>,
 }
 
 /// The cause of an [`ArchiveError`].
@@ -45,7 +47,11 @@ pub enum ErrorKind {
 impl ArchiveError {
     pub(crate) fn new(kind: ErrorKind, what: impl Display, why: impl Display) -> Self {
         let text = format!("{what}: {why}");
-        Self { kind, text }
+        Self {
+            kind,
+            text,
+            previous: None,
+        }
     }
 
     pub(crate) fn invalid(what: impl Display, why: impl Display) -> Self {
@@ -56,6 +62,23 @@ impl ArchiveError {
     pub(crate) fn and(self, sentence: impl Display) -> Self {
         let text = format!("{}. {sentence}", self.text);
         Self { text, ..self }
+    }
+
+    /// Declares the backup lost, and advises the one before it.
+    pub(crate) fn with_previous(self, backup: impl Display) -> Self {
+        let previous = Some(backup.to_string());
+        Self { previous, ..self }
+    }
+
+    /// Returns the text for a command in which `option` selects a backup.
+    pub fn explain(&self, option: &str) -> String {
+        match &self.previous {
+            Some(previous) => format!(
+                "{}. This backup is lost. Select the previous backup with `{option} {previous}`",
+                self.text
+            ),
+            None => self.text.clone(),
+        }
     }
 
     /// The cause.

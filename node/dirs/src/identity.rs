@@ -65,7 +65,24 @@ pub struct Directories {
     /// Directories of the command line that are not used, because their disks are missing.
     pub left_out: Vec<PathBuf>,
     /// Why each of those is not used.
-    pub reasons: BTreeMap<PathBuf, String>,
+    pub reasons: BTreeMap<PathBuf, LeftOutReason>,
+}
+
+/// Why a directory of the command line is not used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LeftOutReason {
+    /// Its file system does not respond.
+    Hung,
+    Unusable(String),
+}
+
+impl LeftOutReason {
+    pub(crate) fn text(&self) -> &str {
+        match self {
+            Self::Hung => dir_probe::HUNG,
+            Self::Unusable(why) => why,
+        }
+    }
 }
 
 impl Directories {
@@ -83,7 +100,7 @@ impl Directories {
     /// Adds the directories that were not looked at because they hang.
     pub fn with_hung(mut self, hung: Vec<PathBuf>) -> Self {
         for dir in hung {
-            self.reasons.insert(dir.clone(), dir_probe::HUNG.to_owned());
+            self.reasons.insert(dir.clone(), LeftOutReason::Hung);
             self.left_out.push(dir);
         }
         self

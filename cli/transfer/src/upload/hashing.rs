@@ -15,7 +15,7 @@ use super::ObjectUpload;
 use super::sending::{SentContent, UploadRoute};
 use crate::attributes::{self, CONTENT_HASH, ENCRYPTION};
 use crate::files::{OpenFile, about};
-use crate::listing::IS_ENCRYPTED;
+use crate::listing::ChunkObstacle;
 use crate::{Result, TransferError, comparison};
 
 /// The number of blocks, each of at most one MiB, that wait for the hash.
@@ -39,7 +39,7 @@ impl<R: Read> Read for CopiedContent<R> {
 impl<'a> ObjectUpload<'a> {
     fn needs_hash(&self, route: UploadRoute) -> bool {
         // Metadata is not encrypted, and the ETag of an encrypted object can hide the MD5 on purpose.
-        let is_encrypted = self.chunks.obstacle == Some(IS_ENCRYPTED)
+        let is_encrypted = self.chunks.obstacle == Some(ChunkObstacle::Encrypted)
             || self.headers.keys().any(|name| name.starts_with(ENCRYPTION));
         // A multipart upload gets its metadata before a stream has been read.
         let is_too_late = self.file.is_none() && matches!(route, UploadRoute::Parts(_));

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use super::{ObjectUpload, SMALL_LEN_MAX};
-use crate::listing::{IS_DENIED, IS_ENCRYPTED, ObjectPiece};
+use crate::listing::{ChunkObstacle, ObjectPiece};
 use crate::plain::PART_LEN;
 use crate::{HeaderList, Result, TransferError};
 
@@ -27,7 +27,7 @@ impl ObjectUpload<'_> {
     pub(super) fn ask_for_target(&mut self) -> Result<()> {
         let is_open = match self.chunks.obstacle {
             // A user without `s3:ListBucket` is also denied the list of an absent object.
-            Some(obstacle) => obstacle == IS_DENIED,
+            Some(obstacle) => obstacle == ChunkObstacle::Denied,
             // A short file learns it from its first chunk.
             None => self.file.is_none() || self.size > PART_LEN,
         };
@@ -41,8 +41,8 @@ impl ObjectUpload<'_> {
             return Ok(());
         };
         match refusal.what.as_str() {
-            "AccessDenied" => self.chunks.obstacle = Some(IS_DENIED),
-            "InvalidRequest" => self.chunks.obstacle = Some(IS_ENCRYPTED),
+            "AccessDenied" => self.chunks.obstacle = Some(ChunkObstacle::Denied),
+            "InvalidRequest" => self.chunks.obstacle = Some(ChunkObstacle::Encrypted),
             "QuotaExceeded" => {
                 // An interrupted upload can have left some.
                 self.has_leases.store(true, Ordering::Relaxed);

@@ -28,7 +28,7 @@ use super::{made, settings_for};
 use crate::budget::ProcessBudget;
 use crate::dir_probe::{self, HUNG};
 use crate::fast_dirs::{FastDir, FastDirs};
-use crate::identity::{self, Directories};
+use crate::identity::{self, Directories, LeftOutReason};
 use crate::layout::{INDEX, SHARDS};
 use crate::metadata_files::has_log;
 use crate::world::World;
@@ -142,7 +142,7 @@ impl ShardDirs {
             self.note(
                 position,
                 dir,
-                why.map_or("it is being opened", String::as_str),
+                why.map_or("it is being opened", LeftOutReason::text),
             );
             let (dirs, own, sender) = (Arc::clone(self), dir.clone(), sender.clone());
             let keep = move || {
@@ -215,11 +215,7 @@ impl ShardDirs {
     /// Opens the disk in a directory once it works. It never creates a disk: an empty directory may be a mount point.
     fn take_in_later(&self, position: usize, dir: &Path) {
         let clock = self.world.clock.as_ref();
-        let was_hung = self
-            .directories
-            .reasons
-            .get(dir)
-            .is_some_and(|why| why == HUNG);
+        let was_hung = self.directories.reasons.get(dir) == Some(&LeftOutReason::Hung);
         let (mut took, mut last_size) = (Duration::ZERO, None);
         while self.node.strong_count() > 0 {
             std::thread::sleep(retry_pause(std::mem::take(&mut took)));

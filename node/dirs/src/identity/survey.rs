@@ -16,8 +16,8 @@ use cairn_host::{Fatal, files};
 
 use super::file::{self, FileState, Identity};
 use super::{
-    Directories, FILE, NEW_DISK, Owners, check_unused, names, note_seen, of_another_command, place,
-    seen,
+    Directories, FILE, LeftOutReason, NEW_DISK, Owners, check_unused, names, note_seen,
+    of_another_command, place, seen,
 };
 use crate::identity::new_store::check_mounted;
 use crate::identity::node_dir::{self, NodeDir};
@@ -129,7 +129,7 @@ impl Survey {
                     survey
                         .directories
                         .reasons
-                        .insert(dir.clone(), reason.to_string());
+                        .insert(dir.clone(), LeftOutReason::Unusable(reason.to_string()));
                     survey.reasons.push(reason);
                 }
             }

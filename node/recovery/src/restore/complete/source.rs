@@ -34,14 +34,17 @@ pub(crate) enum Disks {
 }
 
 fn fatal(error: &ArchiveError, disks: Disks) -> Fatal {
-    let mut text = error.to_string();
-    if error.kind() == ErrorKind::Damaged {
-        text += ". An older backup may be intact: select it with `--backup ID`";
-    }
-    Fatal::from_text(match disks {
-        Disks::Empty => text,
-        // `cairn restore` has another name for the option, which the archive's own advice mentions too.
-        Disks::Own => text.replace("`--backup ", "`--backup-id "),
+    let option = match disks {
+        Disks::Empty => "--backup",
+        // `cairn restore` has another name for the option.
+        Disks::Own => "--backup-id",
+    };
+    let text = error.explain(option);
+    Fatal::from_text(match error.kind() {
+        ErrorKind::Damaged => {
+            format!("{text}. An older backup may be intact: select it with `{option} ID`")
+        }
+        _ => text,
     })
 }
 
