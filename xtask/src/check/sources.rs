@@ -1,4 +1,5 @@
-//! Limits unsafe code, TLS and the clock of the system to the files that need them.
+//! Limits unsafe code, TLS and the clock of the system to the files that need them, and keeps code from deciding by
+//! the text of an error.
 
 use super::violation::Violation;
 use crate::repository::SourceFile;
@@ -53,7 +54,10 @@ const RESERVED: [(&str, &[&str], &str); 5] = [
     ),
 ];
 
-/// Returns every reserved word in the code of a file that must not contain it.
+/// The files that read a text which other processes send.
+const READERS_OF_TEXTS: &[&str] = &["shared/rpc/src/shards.rs", "xtask/src/check/sources.rs"];
+
+/// Returns every reserved word and every comparison with a message in the code of a file that must not contain it.
 pub(crate) fn violations(file: &SourceFile) -> Vec<Violation> {
     let mut found = Vec::new();
     for (word, allowed, mend) in RESERVED {
@@ -72,7 +76,32 @@ pub(crate) fn violations(file: &SourceFile) -> Vec<Violation> {
             }
         }
     }
+    for (index, line) in file.text.lines().enumerate() {
+        if compares_with_message(line) && !READERS_OF_TEXTS.contains(&file.path.as_str()) {
+            found.push(Violation {
+                path: file.path.clone(),
+                line: index + 1,
+                rule: RULE,
+                found: "the text of an error is compared with a constant".to_owned(),
+                mend: "give the error a variant, and match on that".to_owned(),
+            });
+        }
+    }
     found
+}
+
+/// Whether a line compares `why`, the usual name for the text of an error, with a constant.
+fn compares_with_message(line: &str) -> bool {
+    let begins_with_constant = |rest: &str| {
+        let mut words = rest.split(|c: char| !(c.is_alphanumeric() || matches!(c, '_' | ':')));
+        let name = words.next().and_then(|path| path.rsplit("::").next());
+        name.is_some_and(|name| {
+            name.contains(char::is_uppercase) && !name.contains(char::is_lowercase)
+        })
+    };
+    ["why == ", "why != "].into_iter().any(|comparison| {
+        has_word(line, comparison) && line.split(comparison).skip(1).any(begins_with_constant)
+    })
 }
 
 /// Whether a line that is not a comment has this word. `tokio_rustls::` is another word than `rustls::`.
@@ -105,6 +134,13 @@ mod tests {
         assert_eq!(lines("gateway/src/serve.rs", text), [1, 2]);
         assert_eq!(lines("gateway/src/tls/client.rs", text), [1]);
         assert_eq!(lines("shared/erasure/src/gf256.rs", text), [2]);
+    }
+
+    #[test]
+    fn refuses_to_compare_the_text_of_an_error_with_a_constant() {
+        let text = "why == HUNG\nif why != outbound::OUT_OF_REACH {\nwhy != said\nwhy == FetchError::Status(CODE)\n";
+        assert_eq!(lines("node/src/process.rs", text), [1, 2]);
+        assert!(lines("shared/rpc/src/shards.rs", text).is_empty());
     }
 
     #[test]
