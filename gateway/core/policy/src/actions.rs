@@ -3,7 +3,8 @@
 pub(crate) mod operator;
 pub(crate) mod s3;
 
-use self::operator::OperatorAction;
+use cairn_model::OperatorAction;
+
 use crate::fault::quoted;
 use crate::pattern::{Pattern, Syntax};
 use crate::place::Place;

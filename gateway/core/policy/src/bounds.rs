@@ -1,7 +1,8 @@
 //! What a policy allows at most. Denials and conditions are ignored, so an answer can name too much, but never too little.
 
+use cairn_model::OperatorAction;
+
 use crate::Context;
-use crate::actions::operator::OperatorAction;
 use crate::actions::s3;
 use crate::document::Policy;
 use crate::effect::Effect;

@@ -19,7 +19,7 @@
 //!   public             which statements give access to the public; PublicAccessBlock
 //!   anonymous          AnonymousAccess: what clients without credentials can do in a bucket
 //!   bounds             what a policy allows at most, whatever the request
-//!   actions::operator  OperatorAction: the administration of the cluster, which no wildcard grants
+//!   actions::operator  the administration of the cluster, which no wildcard grants
 //!   simulation         which statements apply to a request, for tests of policies
 //!   access_level       AccessLevel: the actions of "read" and of "read and write"
 //!   denials            the Deny statements of a bucket policy, renamed for another bucket
@@ -69,10 +69,10 @@ pub use account::Account;
 pub use acl::{
     Acl, CannedAcl, Grant, Grantee, Permission, RequestedAcl, RequestedGrant, RequestedGrantee,
 };
-pub use actions::operator::OperatorAction;
 pub use anonymous::{
     AnonymousAccess, AnonymousGrant, AnonymousLevel, Extent, GrantSource, MAIN_ACTIONS,
 };
+pub use cairn_model::OperatorAction;
 pub use caller::{Caller, Identity, Member};
 pub use claims::{JWT, KEPT_CLAIMS, LDAP, UnknownClaims};
 pub use conditions::AddressRange;
