@@ -1,0 +1,27 @@
+//! The routes for KMS keys.
+
+use crate::kms_keys;
+
+routes! {
+    tag "keys" as KEYS_ROUTES;
+
+    /// Lists the KMS keys
+    ListKeys: Get "/v1/keys" -> 200 kms_keys::KmsKeys;
+        access Operator(ReadKmsKeys);
+
+    /// Creates a KMS key
+    CreateKey: Post "/v1/keys" -> 200 kms_keys::KmsKey;
+        access Operator(ManageKmsKeys);
+        request kms_keys::NewKmsKey = {"id": "photos"};
+
+    /// Shows a KMS key
+    ShowKey: Get "/v1/keys/{*id}" -> 200 kms_keys::KmsKey;
+        access Operator(ReadKmsKeys);
+        path id = "photos", about("The ID, which can contain slashes.");
+
+    /// Rotates, enables, disables or deletes a KMS key
+    ChangeKey: Post "/v1/keys/{*id}" -> 200 kms_keys::KmsKey;
+        access Operator(ManageKmsKeys);
+        path id = "photos", about("The ID, which can contain slashes.");
+        request kms_keys::KmsKeyChange = {"change": "rotate"};
+}
