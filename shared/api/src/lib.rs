@@ -1,4 +1,4 @@
-//! The requests and responses of the JSON API below `/v1`, with one module for each subject.
+//! The [`routes`] of the JSON API below `/v1`, and their requests and responses, with one module for each subject.
 //!
 //! The server writes these types, the command line reads them, and the OpenAPI description is generated from them and from
 //! their comments. So the name of a type is the name of its schema, and must be unique in this crate.
@@ -18,6 +18,7 @@ pub mod cluster;
 pub mod codings;
 pub mod commits;
 pub mod compression;
+pub mod description;
 pub mod error;
 pub mod imports;
 pub mod jobs;
@@ -30,6 +31,8 @@ pub mod receipts;
 pub mod repair;
 pub mod replication;
 pub mod restore;
+pub mod route;
+pub mod routes;
 pub mod sites;
 pub mod space;
 pub mod states;
