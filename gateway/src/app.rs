@@ -37,7 +37,7 @@ use tower::ServiceExt;
 
 use crate::audit::Audit;
 use crate::cors::CrossOrigin;
-use crate::gateway::Gateway;
+use crate::health::HealthChecks;
 use crate::observers::ObservedRequest;
 use crate::request_log::{self, Asked};
 use crate::state::AppState;
@@ -69,17 +69,20 @@ pub(crate) const ABOUT_THE_SERVER: [&str; 10] = [
 ];
 
 /// Creates the router with all routes except S3's own.
-pub(crate) fn router(inner: Arc<AppState>) -> Router {
-    Router::new()
+pub(crate) fn router(inner: Arc<AppState>, checks: Arc<HealthChecks>) -> Router {
+    let checks = Router::new()
         .route(HEALTH, get(health::summary))
         .route("/health/live", get(health::live))
         .route("/health/ready", get(health::ready))
         .route("/health/writes", get(health::writes))
-        .route("/metrics", get(health::metrics))
         .route("/minio/health/live", get(health::live))
         .route("/minio/health/ready", get(health::ready))
         .route("/minio/health/cluster", get(health::of_minio_cluster))
         .route("/minio/health/cluster/read", get(health::ready))
+        .with_state(checks);
+    Router::new()
+        .merge(checks)
+        .route("/metrics", get(health::metrics))
         .route("/minio/v2/metrics/cluster", get(health::metrics))
         .merge(json_api::router(Arc::clone(&inner.admin)))
         .route("/v1/changes", get(changes::read))
@@ -196,14 +199,6 @@ fn route<'a>(
         Protocol::MinioAdmin => Box::pin(admin::answer_minio(inner, request)),
         Protocol::Website => website::answer(inner, request),
         Protocol::Other => {
-            // An archive reads its objects with requests to this gateway.
-            if request.uri().path().ends_with("/archive") {
-                let gateway = Gateway {
-                    inner: Arc::clone(inner),
-                    router: router.clone(),
-                };
-                request.extensions_mut().insert(gateway.for_console());
-            }
             let router = router.clone();
             Box::pin(access_lines::follow(inner, request, |request| {
                 router.oneshot(request).map(|response| match response {

@@ -7,7 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use tokio::task::JoinSet;
 
-use crate::{Gateway, health, loopback, metrics_watch, tuning};
+use crate::{Gateway, health, metrics_watch, tuning};
 
 /// When a task may begin.
 #[derive(Clone, Copy)]
@@ -53,7 +53,7 @@ impl Gateway {
                 .stopped_by(inner.notifications.stop()),
             BackgroundTask::new(
                 Start::AfterRelease,
-                inner.replicator.keep(loopback::of(inner), registry),
+                inner.replicator.keep(Arc::clone(&inner.loopback), registry),
             )
             .stopped_by(inner.replicator.stop()),
             BackgroundTask::new(Start::AfterRelease, inner.exchange.keep(registry))
@@ -71,7 +71,7 @@ impl Gateway {
             BackgroundTask::new(Start::AtOnce, service.keep_encrypt_option()),
             BackgroundTask::new(Start::AtOnce, metrics_watch::watch_status(inner)),
             BackgroundTask::new(Start::AtOnce, metrics_watch::watch_usage(inner)),
-            BackgroundTask::new(Start::AtOnce, health::keep_checking(inner)),
+            BackgroundTask::new(Start::AtOnce, health::keep_checking(&self.health)),
             BackgroundTask::new(Start::AtOnce, health::watch_providers(inner)),
             BackgroundTask::new(Start::AtOnce, service.identities.keep_uses(board)),
             BackgroundTask::new(Start::AtOnce, service.identities.keep_limits(board)),

@@ -1,7 +1,7 @@
 //! Assembles a gateway: the object service, the features on top of it, and the APIs.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use cairn_admin::{AdminState, Console, ConsoleSettings, StoreReset};
 use cairn_backup_jobs::{Archiver, Backups};
@@ -36,12 +36,12 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
 use crate::access_log::AccessLogs;
+use crate::gateway::Gateway;
+use crate::job_logs;
+use crate::loopback::OwnApi;
 use crate::metrics::Metrics;
 use crate::settings::Settings;
 use crate::state::AppState;
-use crate::{app, job_logs};
-
-use crate::gateway::Gateway;
 
 /// The parts from which a gateway is assembled. Only the audit log and the port for other sites come later, with the first
 /// client: see [`Gateway::audit_to`] and [`Gateway::connect_sites`].
@@ -117,7 +117,7 @@ impl GatewayBuilder {
             reset: self.reset,
             ..admin_state(&settings, &hosts, &service, &metrics, notifications, import)
         };
-        let inner = Arc::new(AppState {
+        let inner = Arc::new_cyclic(|own| AppState {
             hosts,
             sites: Sites::new(&settings.website_domains, &settings.domains),
             authenticator: Arc::clone(&admin.authenticator),
@@ -127,10 +127,9 @@ impl GatewayBuilder {
             import: Arc::clone(&admin.import),
             notifications: Arc::clone(&admin.notifications),
             replicator: Arc::clone(&admin.replicator),
+            loopback: Arc::new(OwnApi(Weak::clone(own))),
             exchange: Arc::clone(&admin.exchange),
             site_tunnels: Arc::new(Semaphore::new(limits::SITE_CONNECTIONS_MAX)),
-            receipts: Arc::clone(&admin.receipts),
-            begun: admin.begun,
             is_stopping: Arc::clone(&admin.is_stopping),
             admin: Arc::new(admin),
             grpc: cairn_grpc::Server::new(Arc::clone(&service)),
@@ -145,8 +144,6 @@ impl GatewayBuilder {
             console: self
                 .console
                 .map(|(listener, settings)| Arc::new(Console::new(settings, Some(listener)))),
-            readiness: crate::health::RecentChecks::default(),
-            stop_check: Default::default(),
             settings,
             clock,
             ids: RequestIds::new(random),
@@ -158,13 +155,10 @@ impl GatewayBuilder {
             inner.admin.backups.connect(archiver);
         }
         if let Some(witnesses) = self.witnesses {
-            inner.receipts.connect(witnesses);
+            inner.admin.receipts.connect(witnesses);
         }
         job_logs::connect(&inner);
-        Gateway {
-            router: app::router(Arc::clone(&inner)),
-            inner,
-        }
+        Gateway::new(inner)
     }
 
     fn service(

@@ -17,6 +17,7 @@ use futures_util::future::BoxFuture;
 use http::{Request, Response};
 
 use crate::audit::Audit;
+use crate::health::HealthChecks;
 use crate::observers::ObservedRequest;
 use crate::request_log::Asked;
 use crate::state::AppState;
@@ -26,10 +27,20 @@ use crate::{app, backoff, grpc, host_aliases};
 #[derive(Clone, Debug)]
 pub struct Gateway {
     pub(crate) inner: Arc<AppState>,
-    pub(crate) router: axum::Router,
+    pub(crate) health: Arc<HealthChecks>,
+    router: axum::Router,
 }
 
 impl Gateway {
+    pub(crate) fn new(inner: Arc<AppState>) -> Self {
+        let health = Arc::new(HealthChecks::new(Arc::clone(&inner)));
+        Self {
+            router: app::router(Arc::clone(&inner), Arc::clone(&health)),
+            inner,
+            health,
+        }
+    }
+
     /// Writes an audit log to `file` from now on, so the requests of the start itself are not in it.
     /// Each call of `write` gets whole lines. A gateway has
     /// one audit log, so a second call has no effect. It must come before [`Gateway::keep`].
@@ -44,6 +55,11 @@ impl Gateway {
     /// Makes the status show a warning about the TLS certificate, or ends the warning with `None`.
     pub fn warn_of_certificate(&self, warning: Option<String>) {
         *cairn_world::lock(&self.inner.admin.certificate_warning) = warning;
+    }
+
+    /// Makes `/health/ready` fail for this reason although requests are served, or ends that with `None`.
+    pub fn withhold_readiness(&self, why: Option<&'static str>) {
+        *cairn_world::lock(&self.health.withheld) = why;
     }
 
     /// Gives the gateway its port for other sites. It must come before [`Gateway::keep`].
@@ -62,19 +78,23 @@ impl Gateway {
     }
 
     #[boxed]
-    async fn route(&self, request: Request<Body>) -> Response<Body> {
+    async fn route(&self, mut request: Request<Body>) -> Response<Body> {
         // Monitors ask all the time, and must not keep the process from being idle.
         if !app::ABOUT_THE_SERVER.contains(&request.uri().path()) {
             self.inner.clock.note_activity();
         }
         if cairn_grpc::is_call(&request) {
-            return grpc::answer(self, request).await;
+            return grpc::answer(&self.inner, &self.router, request).await;
         }
         if self.inner.settings.preset == Preset::Development
             && let Some(name) = self.inner.hosts.possible_alias(Asked::of(&request).host())
         {
             let (method, uri) = (request.method().clone(), request.uri().clone());
             host_aliases::decide(&self.inner, name, method, uri).await;
+        }
+        // An archive reads its objects with requests to this gateway.
+        if request.uri().path().ends_with("/archive") {
+            request.extensions_mut().insert(self.for_console());
         }
         app::respond(&self.inner, &self.router, request).await
     }

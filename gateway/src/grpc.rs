@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use axum::Router;
 use axum::body::Body;
 use cairn_boxed::boxed;
 use cairn_grpc::Host;
@@ -12,23 +13,28 @@ use futures_util::future::BoxFuture;
 use http::header::{HOST, HeaderValue};
 use http::{Request, Response};
 
-use crate::gateway::Gateway;
+use crate::state::AppState;
 use crate::{app, loopback};
 
 /// The gateway as one call reaches it.
 struct Reached {
-    gateway: Gateway,
+    gateway: Arc<AppState>,
+    router: Router,
     client: Client,
 }
 
 /// Answers a call.
-pub(crate) fn answer(gateway: &Gateway, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+pub(crate) fn answer<'a>(
+    gateway: &'a Arc<AppState>,
+    router: &Router,
+    request: Request<Body>,
+) -> BoxFuture<'a, Response<Body>> {
     let host = Arc::new(Reached {
-        gateway: gateway.clone(),
+        gateway: Arc::clone(gateway),
+        router: router.clone(),
         client: Client::of(request.extensions()),
     });
     let answered = gateway
-        .inner
         .grpc
         .respond(host, request.map(cairn_grpc::Body::new));
     Box::pin(async { answered.await.map(Body::new) })
@@ -44,13 +50,12 @@ impl Host for Reached {
         request
             .headers_mut()
             .insert(HOST, HeaderValue::from_static(loopback::HOST));
-        let Gateway { inner, router } = &self.gateway;
-        let response = app::respond(inner, router, request.map(Body::new)).await;
+        let response = app::respond(&self.gateway, &self.router, request.map(Body::new)).await;
         response.map(cairn_grpc::Body::new)
     }
 
     fn is_stopping(&self) -> bool {
-        self.gateway.inner.is_stopping.load(Ordering::Relaxed)
+        self.gateway.is_stopping.load(Ordering::Relaxed)
     }
 }
 

@@ -4,6 +4,7 @@ mod disks;
 mod providers;
 mod readiness;
 mod recent;
+mod stop_check;
 mod summary;
 
 use std::borrow::Cow;
@@ -33,8 +34,8 @@ use self::disks::Room;
 pub(crate) use self::providers::watch_providers;
 use self::readiness::{Ability, Readiness};
 use self::recent::RecentCheck;
+use self::stop_check::LastStopCheck;
 use self::summary::LeaderReport;
-use crate::gateway::Gateway;
 use crate::metrics::{names, processes};
 use crate::state::AppState;
 use crate::{members, tuning};
@@ -106,19 +107,28 @@ impl Checked {
     }
 }
 
-/// What the health checks remember.
-#[derive(Debug, Default)]
-pub(crate) struct RecentChecks {
+/// The health checks of a gateway, and what they remember.
+#[derive(Debug)]
+pub(crate) struct HealthChecks {
+    gateway: Arc<AppState>,
     own: RecentCheck<Checked>,
     leader: RecentCheck<LeaderReport>,
     readiness: Mutex<Readiness>,
-    withheld: Mutex<Option<&'static str>>,
+    /// Why `/health/ready` fails although requests are served.
+    pub(crate) withheld: Mutex<Option<&'static str>>,
+    last_stop_check: LastStopCheck,
 }
 
-impl Gateway {
-    /// Makes `/health/ready` fail for this reason although requests are served, or ends that with `None`.
-    pub fn withhold_readiness(&self, why: Option<&'static str>) {
-        *lock(&self.inner.readiness.withheld) = why;
+impl HealthChecks {
+    pub(crate) fn new(gateway: Arc<AppState>) -> Self {
+        Self {
+            gateway,
+            own: RecentCheck::default(),
+            leader: RecentCheck::default(),
+            readiness: Mutex::default(),
+            withheld: Mutex::default(),
+            last_stop_check: LastStopCheck::default(),
+        }
     }
 }
 
@@ -154,43 +164,44 @@ pub(crate) async fn live() -> Response<Body> {
 }
 
 /// Reports whether a load balancer should send requests to this gateway, by the rule in [`readiness`].
-pub(crate) async fn ready(State(inner): State<Arc<AppState>>) -> Response<Body> {
+pub(crate) async fn ready(State(health): State<Arc<HealthChecks>>) -> Response<Body> {
+    let clock = health.gateway.clock.as_ref();
     let previous = async {
-        inner.clock.sleep(tuning::READY_ANSWER_WITHIN).await;
-        let own = &inner.readiness.own;
-        own.younger_than(tuning::READY_REPEATED_FOR, inner.clock.as_ref())
+        clock.sleep(tuning::READY_ANSWER_WITHIN).await;
+        health.own.younger_than(tuning::READY_REPEATED_FOR, clock)
     };
     tokio::select! {
         biased;
-        checked = check_own(&inner) => respond(checked.ready),
+        checked = check_own(&health) => respond(checked.ready),
         Some(checked) = previous => respond(checked.ready),
     }
 }
 
 /// Reports whether this gateway can acknowledge writes.
-pub(crate) async fn writes(State(inner): State<Arc<AppState>>) -> Response<Body> {
-    let (checked, _) = check_with_leader(&inner).await;
+pub(crate) async fn writes(State(health): State<Arc<HealthChecks>>) -> Response<Body> {
+    let (checked, _) = check_with_leader(&health).await;
     respond(checked.judged.writes)
 }
 
 /// Reports whether writes can be acknowledged, as MinIO's check of the cluster does. With `maintenance=true`, it
 /// reports whether this server may be stopped.
 pub(crate) async fn of_minio_cluster(
-    State(inner): State<Arc<AppState>>,
+    State(health): State<Arc<HealthChecks>>,
     RawQuery(query): RawQuery,
 ) -> Response<Body> {
     let query = query.unwrap_or_default();
     if query.split('&').any(|pair| pair == "maintenance=true") {
-        let (status, message) = crate::stop_check::answer(&inner).await;
+        let (status, message) = stop_check::answer(&health.gateway, &health.last_stop_check).await;
         return text(status, message);
     }
-    writes(State(inner)).await
+    writes(State(health)).await
 }
 
 /// Reports the state, the version and the age of the process in seconds.
-pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body> {
-    let uptime = inner.clock.monotonic().saturating_sub(inner.begun);
-    let (Checked { judged, ready }, mut leader) = check_with_leader(&inner).await;
+pub(crate) async fn summary(State(health): State<Arc<HealthChecks>>) -> Response<Body> {
+    let inner = &health.gateway;
+    let uptime = inner.clock.monotonic().saturating_sub(inner.admin.begun);
+    let (Checked { judged, ready }, mut leader) = check_with_leader(&health).await;
     let board = inner.service.health.get();
     leader.has_faults |= board.is_some_and(|board| !board.faults().is_empty());
     leader.lacks_voter |= inner.has_rejoining_voter();
@@ -236,38 +247,41 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
 
 /// Checks a member of a cluster for as long as the future is polled, so that its heartbeats tell the truth although no
 /// load balancer asks.
-pub(crate) async fn keep_checking(inner: &Arc<AppState>) {
+pub(crate) async fn keep_checking(health: &Arc<HealthChecks>) {
+    let inner = &health.gateway;
     while inner.members.is_some() && inner.service.health.get().is_some() {
         inner.clock.next_round(tuning::READY_UNASKED_EVERY).await;
-        check_own(inner).await;
+        check_own(health).await;
     }
 }
 
-async fn check_own(inner: &Arc<AppState>) -> Checked {
+async fn check_own(health: &Arc<HealthChecks>) -> Checked {
+    let inner = &health.gateway;
     if inner.is_stopping.load(Ordering::Acquire) {
         inner.publish(Fitness::Unable);
         return Checked::stopping();
     }
-    let check = Box::pin(decide(Arc::clone(inner)));
-    let checked = inner.readiness.own.begin(&inner.clock, check).await;
+    let check = Box::pin(decide(Arc::clone(health)));
+    let checked = health.own.begin(&inner.clock, check).await;
     checked.unwrap_or_else(Checked::stopping)
 }
 
 /// Checks this gateway, tells the others the result, and compares it with theirs.
-async fn decide(inner: Arc<AppState>) -> Checked {
+async fn decide(health: Arc<HealthChecks>) -> Checked {
+    let inner = &health.gateway;
     let judged = tokio::select! {
         biased;
-        judged = check(&inner) => judged,
-        () = inner.clock.sleep(tuning::READY_PATIENCE) => Judged::silent(&inner),
+        judged = check(inner) => judged,
+        () = inner.clock.sleep(tuning::READY_PATIENCE) => Judged::silent(inner),
     };
-    let own = ability(&inner, &judged);
+    let own = ability(inner, &judged);
     inner.exchange.note_ability(own >= Ability::ReadsAll);
     if let Some(why) = judged.site_unready {
         inner.publish(Fitness::Unable);
         let ready = Err(format!("{why}: `cairn site list` shows what is missing").into());
         return Checked { judged, ready };
     }
-    let withheld = *lock(&inner.readiness.withheld);
+    let withheld = *lock(&health.withheld);
     if let Some(why) = withheld {
         inner.publish(Fitness::Unable);
         let ready = judged.reads.clone().and(Err(why.into()));
@@ -277,11 +291,11 @@ async fn decide(inner: Arc<AppState>) -> Checked {
     let best = match own {
         Ability::Nothing | Ability::Full => own,
         Ability::AwaitsLeader | Ability::ReadsSome | Ability::ReadsAll => {
-            let status = read_status(&inner, tuning::READY_DISK_PATIENCE).await;
+            let status = read_status(inner, tuning::READY_DISK_PATIENCE).await;
             Ability::best_of(&status.health)
         }
     };
-    let is_ready = lock(&inner.readiness.readiness).decide(own, best, inner.clock.monotonic());
+    let is_ready = lock(&health.readiness).decide(own, best, inner.clock.monotonic());
     let ready = if is_ready {
         Ok(())
     } else {
@@ -321,10 +335,11 @@ async fn read_status(inner: &AppState, patience: Duration) -> wire::StatusAnswer
 
 /// Checks this gateway, and asks the leader at the same time. The checks of load balancers do without the leader, because
 /// they are frequent.
-async fn check_with_leader(inner: &Arc<AppState>) -> (Checked, LeaderReport) {
+async fn check_with_leader(health: &Arc<HealthChecks>) -> (Checked, LeaderReport) {
+    let inner = &health.gateway;
     let ask = Box::pin(ask_leader(Arc::clone(inner)));
-    let leader = inner.readiness.leader.begin(&inner.clock, ask);
-    let mut checked = check_own(inner).await;
+    let leader = health.leader.begin(&inner.clock, ask);
+    let mut checked = check_own(health).await;
     if checked.judged.reads.is_err() {
         return (checked, LeaderReport::default());
     }

@@ -12,6 +12,9 @@
 //!   the console of cairn_admin ── the requests of its pages become signed requests to the app
 //! ```
 //!
+//! Modules depend only downwards: `builder`, `serve` and `background` use `gateway`, which uses `app`, the handlers and `state`.
+//! A handler that must send a request to its own gateway gets a trait object for that, from `loopback` or `gateway`.
+//!
 //! This crate speaks HTTP: a handler parses a request, calls the object service and renders the result. The rules of
 //! buckets and objects are in `cairn_service`, long-running work is in `cairn_jobs`, and the S3 protocol without I/O is
 //! in `cairn_s3`. `cairn_admin` has the JSON API, `mc admin` and the console, and `cairn_requests` has what all APIs
@@ -51,7 +54,6 @@ mod serve;
 mod settings;
 mod site_tunnel;
 mod state;
-mod stop_check;
 mod sts;
 mod takeover;
 pub mod tls;

@@ -2,9 +2,10 @@
 //!
 //! They take the same steps as the requests of clients, with the same permissions and logs. Only the signature is missing.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use axum::body::Body;
+use axum::extract::State;
 use cairn_boxed::boxed;
 use cairn_data::origin::{self, Cause};
 use cairn_identity::User;
@@ -18,20 +19,17 @@ use crate::state::AppState;
 /// A host that names no bucket.
 pub(crate) const HOST: &str = "127.0.0.1";
 
+/// The S3 API of a gateway. The reference is weak, because the gateway owns this value.
 #[derive(Debug)]
-struct OwnApi(Arc<AppState>);
-
-/// Returns the S3 API of a gateway.
-pub(crate) fn of(gateway: &Arc<AppState>) -> Arc<dyn Loopback> {
-    Arc::new(OwnApi(Arc::clone(gateway)))
-}
+pub(crate) struct OwnApi(pub(crate) Weak<AppState>);
 
 #[boxed]
 impl Loopback for OwnApi {
     async fn call(&self, user: &Arc<User>, call: Call) -> Result<Answer, String> {
+        let gateway = self.0.upgrade().ok_or("the gateway has stopped")?;
         let request = call.into_request(HOST, "")?;
         let mut request = request.map(|payload| Body::new(payload.into_body()));
-        let cause = Cause::new(self.0.ids.draw());
+        let cause = Cause::new(gateway.ids.draw());
         let extensions = request.extensions_mut();
         extensions.insert(cause.request());
         extensions.insert(OwnUser(Arc::clone(user)));
@@ -42,10 +40,7 @@ impl Loopback for OwnApi {
         });
         let answered = async {
             origin::note_caller(user);
-            Answer::read(
-                pipeline::respond(axum::extract::State(Arc::clone(&self.0)), request).await,
-            )
-            .await
+            Answer::read(pipeline::respond(State(gateway), request).await).await
         };
         origin::follow(&cause, answered).await
     }

@@ -2,17 +2,15 @@
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use cairn_admin::{AdminState, Console};
 use cairn_exchange::Exchange;
 use cairn_import::Import;
 use cairn_jobs::{Jobs, Notifications};
 use cairn_model::NodeId;
-use cairn_receipts::Receipts;
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
-use cairn_replication::Replicator;
+use cairn_replication::{Loopback, Replicator};
 use cairn_requests::Authenticator;
 use cairn_rpc::trace::Recorder;
 use cairn_s3::Hosts;
@@ -24,10 +22,8 @@ use cairn_world::{CheckedFaults, Clock, HealthBoard};
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
-use crate::health::RecentChecks;
 use crate::metrics::Metrics;
 use crate::settings::Settings;
-use crate::stop_check::LastStopCheck;
 
 /// The object service, and the state that only the HTTP server needs.
 #[derive(Debug)]
@@ -56,12 +52,12 @@ pub(crate) struct AppState {
     pub(crate) notifications: Arc<Notifications>,
     /// The replication of buckets.
     pub(crate) replicator: Arc<Replicator>,
+    /// The S3 API of this gateway, through which replication writes to buckets of the same cluster.
+    pub(crate) loopback: Arc<dyn Loopback>,
     /// The exchange with other sites.
     pub(crate) exchange: Arc<Exchange>,
     /// The places for tunnels of other sites.
     pub(crate) site_tunnels: Arc<tokio::sync::Semaphore>,
-    /// The logs of receipts, and the witness of other logs.
-    pub(crate) receipts: Arc<Receipts>,
     /// The access logs of buckets.
     pub(crate) access_logs: AccessLogs,
     /// The connection to Vault, if there is one.
@@ -76,17 +72,11 @@ pub(crate) struct AppState {
     pub(crate) members: Option<Arc<dyn MemberWatch>>,
     /// The id of the process, if it reports its health.
     pub(crate) node: Option<NodeId>,
-    /// When the gateway was created, on the monotonic clock.
-    pub(crate) begun: Duration,
     /// The web console, if there is one.
     pub(crate) console: Option<Arc<Console>>,
     /// Whether the gateway was told to stop. It still handles requests, but readiness fails, so that load balancers use
     /// other gateways.
     pub(crate) is_stopping: Arc<AtomicBool>,
-    /// The last results of the health checks.
-    pub(crate) readiness: RecentChecks,
-    /// The last answer to whether this server may be stopped.
-    pub(crate) stop_check: LastStopCheck,
 }
 
 impl AppState {

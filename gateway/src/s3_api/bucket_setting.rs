@@ -5,7 +5,6 @@ use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
 
 use crate::call::Call;
-use crate::loopback;
 
 pub(super) async fn answer(call: &Call, kind: Kind, document: &[u8]) -> Result<Response, S3Error> {
     let (service, access) = (call.service(), call.permit()?);
@@ -47,8 +46,8 @@ async fn put_replication(call: &Call, document: &[u8]) -> Result<Response, S3Err
     let Setting::Replication(rules) = setting else {
         return Err(S3Error::new(Code::InternalError));
     };
-    let (replicator, own) = (&call.gateway.replicator, loopback::of(&call.gateway));
-    replicator.put_rules(&own, call.permit()?, rules).await?;
+    let (replicator, own) = (&call.gateway.replicator, &call.gateway.loopback);
+    replicator.put_rules(own, call.permit()?, rules).await?;
     Ok(response)
 }
 

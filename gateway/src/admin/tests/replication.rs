@@ -8,7 +8,6 @@ use serde_json::Value;
 use tokio::task::JoinHandle;
 
 use crate::fakes::{Got, Site};
-use crate::loopback;
 
 const VERSIONING: &str =
     "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
@@ -49,7 +48,10 @@ fn work(site: &Site) -> JoinHandle<()> {
     let inner = site.gateway.inner.clone();
     tokio::spawn(async move {
         let registry = inner.metrics.registry();
-        inner.replicator.keep(loopback::of(&inner), registry).await;
+        inner
+            .replicator
+            .keep(inner.loopback.clone(), registry)
+            .await;
     })
 }
 

@@ -10,11 +10,11 @@ use crate::state::AppState;
 
 /// When the last check began, and its verdict. There is no verdict if the metadata did not answer.
 #[derive(Debug, Default)]
-pub(crate) struct LastStopCheck(Mutex<Option<(Duration, Option<StopVerdict>)>>);
+pub(super) struct LastStopCheck(Mutex<Option<(Duration, Option<StopVerdict>)>>);
 
 /// The status and the text of the answer. The caller is anonymous, so the text names no machine.
-pub(crate) async fn answer(inner: &AppState) -> (StatusCode, &'static str) {
-    match verdict(inner).await {
+pub(super) async fn answer(inner: &AppState, last: &LastStopCheck) -> (StatusCode, &'static str) {
+    match verdict(inner, last).await {
         Some(StopVerdict::Yes) => (StatusCode::OK, "ok to stop\n"),
         Some(StopVerdict::NotYet | StopVerdict::No) => (
             StatusCode::PRECONDITION_FAILED,
@@ -28,9 +28,9 @@ pub(crate) async fn answer(inner: &AppState) -> (StatusCode, &'static str) {
 }
 
 /// Anyone can ask at any rate, so waiting callers share one check. A check that began before a caller asked is too old.
-async fn verdict(inner: &AppState) -> Option<StopVerdict> {
+async fn verdict(inner: &AppState, last: &LastStopCheck) -> Option<StopVerdict> {
     let asked_at = inner.clock.monotonic();
-    let mut last = inner.stop_check.0.lock().await;
+    let mut last = last.0.lock().await;
     if let Some((_, verdict)) = last.filter(|(begun_at, _)| *begun_at > asked_at) {
         return verdict;
     }
