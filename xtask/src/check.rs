@@ -6,7 +6,7 @@
 //! ```text
 //! fmt ─ clippy ─ deny          external tools, judged by their exit code
 //! groups ─ dependencies        from cargo metadata: which crate may depend on which
-//! layers                       no cycles among the modules of the program
+//! layers                       no cycles among the modules of the large crates
 //! names ─ sizes ─ sources      paths of the tree, lengths of files, and words reserved for some files
 //! comments                     public items have one
 //! outside                      references to files beside the repository

@@ -1,5 +1,6 @@
-//! Keeps the modules of the program's crates in layers. Cargo allows no cycle among crates, and this rule allows none among
-//! the top-level modules of one crate. A module counts together with its submodules, and without its tests.
+//! Keeps the modules of the large crates in layers. Cargo allows no cycle among crates, and this rule allows none among
+//! the top-level modules of one crate. A module counts together with its submodules, and without its tests. A name
+//! that the crate's root imports counts as the module that it comes from, and what the root defines counts as one more module.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,10 +9,15 @@ use crate::repository::SourceFile;
 
 const RULE: &str = "layers";
 
-/// The crates whose modules must be layered. `node/membership` has one subject, whose parts extend the type `Member`.
-const CRATES: [&str; 7] = [
+/// The crates whose modules must be layered.
+const CRATES: [&str; 12] = [
     "cli",
+    "cli/transfer",
+    "gateway",
+    "gateway/features/sites",
     "node",
+    "node/archive",
+    "node/backup",
     "node/membership",
     "node/declarations",
     "node/dirs",
@@ -19,7 +25,10 @@ const CRATES: [&str; 7] = [
     "shared/host",
 ];
 
-/// The names that each top-level module uses from the root of its crate.
+/// Stands for the code in `lib.rs` or `main.rs`.
+const ROOT: &str = "crate";
+
+/// The modules that each top-level module uses.
 type Imports<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 
 /// Returns one cycle for each crate that has any.
@@ -38,24 +47,76 @@ pub(crate) fn violations(files: &[SourceFile]) -> Vec<Violation> {
 }
 
 fn imports<'a>(files: &'a [SourceFile], sources: &str) -> Imports<'a> {
-    let mut imports = Imports::new();
-    for file in files {
-        let path = file.path.strip_prefix(sources);
-        let Some(path) = path.and_then(|path| path.strip_suffix(".rs")) else {
-            continue;
-        };
-        if path.split('/').any(|name| name.ends_with("tests")) {
-            continue;
-        }
-        let module = path.split('/').next().unwrap_or(path);
-        let code = file.text.split("\nmod tests {").next().unwrap_or_default();
+    let product = files.iter().filter_map(|file| {
+        let path = file.path.strip_prefix(sources)?.strip_suffix(".rs")?;
+        let code = file.text.split("\nmod tests {").next()?;
+        (!path.split('/').any(|name| name.ends_with("tests"))).then_some((path, code))
+    });
+    let (roots, others): (Vec<_>, Vec<_>) =
+        product.partition(|(path, _)| matches!(*path, "lib" | "main"));
+    let module_of = |path: &'a str| path.split('/').next().unwrap_or(path);
+    let modules = others.iter().map(|(path, _)| module_of(path)).collect();
+    let root = Root::read(roots.iter().map(|(_, code)| *code), &modules);
+
+    let mut imports = Imports::from([(ROOT, root.uses)]);
+    for (path, code) in others {
+        let module = module_of(path);
         let to_root = "super::".repeat(path.split('/').count());
+        let names = names_after(code, "crate::").chain(names_after(code, &to_root));
+        let origins = names.map(|name| root.origins.get(name).copied().unwrap_or(ROOT));
         let used = imports.entry(module).or_default();
-        for prefix in ["crate::", &to_root] {
-            used.extend(names_after(code, prefix).filter(|name| *name != module));
-        }
+        used.extend(origins.filter(|origin| *origin != module));
     }
     imports
+}
+
+/// What `lib.rs` or `main.rs` contributes to the graph.
+struct Root<'a> {
+    /// The module or the other crate behind each name that the root declares with `mod` or `use`.
+    origins: BTreeMap<&'a str, &'a str>,
+    /// What the root's own code uses. A re-export is no use, unless it is a glob, whose names count as the root's.
+    uses: BTreeSet<&'a str>,
+}
+
+impl<'a> Root<'a> {
+    fn read(texts: impl Iterator<Item = &'a str>, modules: &BTreeSet<&'a str>) -> Self {
+        let mut origins = BTreeMap::new();
+        let mut uses = BTreeSet::new();
+        let mut code = Vec::new();
+        let mut lines = texts
+            .flat_map(str::lines)
+            .filter_map(|line| line.split("//").next());
+        while let Some(mut line) = lines.next() {
+            let mut statement = words(line).skip_while(|word| matches!(*word, "pub" | "crate"));
+            match statement.next() {
+                Some("mod") => continue,
+                // A list of paths into several modules counts as code of the root.
+                Some("use") if !line.contains("self::{") && !line.contains("crate::{") => {}
+                _ => {
+                    code.push(line);
+                    continue;
+                }
+            }
+            let mut path = statement.skip_while(|word| matches!(*word, "self" | "crate"));
+            let origin = path.next().unwrap_or(ROOT);
+            loop {
+                let names = line.split(',').filter_map(|path| words(path).last());
+                origins.extend(names.map(|name| (name, origin)));
+                uses.extend(line.contains('*').then_some(origin));
+                if line.contains(';') {
+                    break;
+                }
+                line = lines.next().unwrap_or(";");
+            }
+        }
+        for line in code {
+            uses.extend(words(line).filter_map(|word| origins.get(word)));
+            let qualifiers = line.split("::").filter_map(|part| words(part).last());
+            uses.extend(qualifiers.filter(|name| line.contains(&format!("{name}::"))));
+        }
+        origins.extend(modules.iter().map(|module| (*module, *module)));
+        Self { origins, uses }
+    }
 }
 
 /// The first segments of the paths that begin with `prefix`, outside of comments.
@@ -84,12 +145,21 @@ fn first_segments(path: &str) -> Vec<&str> {
             _ => {}
         }
     }
+    names.retain(|name| !name.is_empty());
     names
 }
 
 fn name_at(text: &str) -> &str {
-    let is_end = |sign: char| !sign.is_alphanumeric() && sign != '_';
-    text.trim_start().split(is_end).next().unwrap_or_default()
+    let mut names = text.trim_start().split(ends_name);
+    names.next().unwrap_or_default()
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(ends_name).filter(|word| !word.is_empty())
+}
+
+fn ends_name(sign: char) -> bool {
+    !sign.is_alphanumeric() && sign != '_'
 }
 
 /// Removes the modules that use no remaining module. Each module that is left leads into a cycle.
@@ -146,6 +216,54 @@ mod tests {
                 ["modules import each other: high -> low -> high"],
                 "{text}"
             );
+        }
+    }
+
+    #[test]
+    fn a_name_in_the_root_counts_as_the_module_that_it_comes_from() {
+        for (root, cycle) in [
+            ("pub use high::Thing;", "high -> low -> high"),
+            ("use self::high::Old as Thing;", "high -> low -> high"),
+            (
+                "pub(crate) use crate::high::{\n    Other,\n    part::Thing,\n};",
+                "high -> low -> high",
+            ),
+            (
+                "pub use self::{other::Part, high::Thing};",
+                "crate -> high -> low -> crate",
+            ),
+            ("pub use high::*;", "crate -> high -> low -> crate"),
+            (
+                "pub struct Thing(high::Part);",
+                "crate -> high -> low -> crate",
+            ),
+            (
+                "pub use high::Part;\npub struct Thing(Part);",
+                "crate -> high -> low -> crate",
+            ),
+        ] {
+            let files = [
+                ("main.rs", root),
+                ("high.rs", "use crate::low;"),
+                ("low.rs", "use crate::Thing;"),
+            ];
+            let expected = format!("modules import each other: {cycle}");
+            assert_eq!(found(&files), [expected], "{root}");
+        }
+    }
+
+    #[test]
+    fn a_root_that_only_declares_a_module_makes_no_cycle() {
+        for root in [
+            "mod high;\npub use high::Other;\n/// See [`high::Other`].\npub struct Thing { high: u8 }",
+            "pub use other_crate::Thing;\nfn main() { high::run() }",
+        ] {
+            let files = [
+                ("lib.rs", root),
+                ("high.rs", "use crate::low;"),
+                ("low.rs", "use crate::Thing;"),
+            ];
+            assert_eq!(found(&files), [""; 0], "{root}");
         }
     }
 
