@@ -11,7 +11,7 @@ use cairn_wire::sites::Batch;
 
 use crate::error::ExchangeFault;
 use crate::line_state::LineState;
-use crate::{Exchange, SiteError, documents};
+use crate::{Exchange, SiteError};
 
 /// Refuses a site that has reported a level below the floor. A level of 0 is unknown: a site that is still joining sends no
 /// batches. It gets deltas, but their heads keep an older store from merging them.
@@ -55,8 +55,7 @@ pub(crate) fn of_join(site: &str) -> SiteError {
 impl Exchange {
     /// Like [`require`], with the level that the line to a peer has stored.
     pub(crate) async fn require_floor(&self, peer: &SharedMember) -> Result<(), ExchangeFault> {
-        let name = documents::of_line(peer.member);
-        let line: LineState = documents::read(&self.service, &name).await?;
+        let line = LineState::read(&self.service, peer.member).await?;
         require(&peer.name, line.level)
     }
 }

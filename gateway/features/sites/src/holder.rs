@@ -122,8 +122,7 @@ async fn has_missing_connection(
     for peer in members.peers() {
         let key = address_of(&peer.public_key, &peer.addresses).key;
         if exchange.routes.offered_by(key).is_some() {
-            let line: LineState =
-                documents::read(&exchange.service, &documents::of_line(peer.member)).await?;
+            let line = LineState::read(&exchange.service, peer.member).await?;
             if line.lacks_connection {
                 return Ok(true);
             }
@@ -172,11 +171,10 @@ impl Holder {
         });
         let service = &self.all.exchange.service;
         for peer in members.peers() {
-            let name = documents::of_line(peer.member);
             let line = match self.lines.get(&peer.member) {
                 Some(running) => Arc::clone(&running.line),
                 None => {
-                    let stored: LineState = documents::read(service, &name).await?;
+                    let stored = LineState::read(service, peer.member).await?;
                     let stored = stored.within(&self.membership);
                     let line = Arc::new(PeerLine::new(Arc::clone(&self.all), peer.clone(), stored));
                     let running = RunningLine {
@@ -189,7 +187,7 @@ impl Holder {
             };
             let backlog = members.backlog_of(peer.member);
             let state = line.state_now(backlog.map_or(0, |backlog| backlog.oldest_ms));
-            documents::write(service, &name, &state).await?;
+            documents::write(service, &documents::of_line(peer.member), &state).await?;
         }
         self.healer
             .follow(self.lines.values().map(|running| &running.line));

@@ -1,9 +1,11 @@
 //! What is known about the line to a peer. The gateway that pulls stores it, and all gateways read it.
 
+use cairn_objects::S3Error;
+use cairn_service::Service;
 use cairn_wire::sites::SiteNotes;
 use serde::{Deserialize, Serialize};
 
-use crate::members;
+use crate::{documents, members};
 
 /// A peer answers every second, and that is stored every five seconds.
 const CONTACT_VALID_MS: u64 = 12_000;
@@ -72,6 +74,10 @@ pub(crate) struct LineState {
 }
 
 impl LineState {
+    pub(crate) async fn read(service: &Service, member: u32) -> Result<Self, S3Error> {
+        documents::read(service, &documents::of_line(member)).await
+    }
+
     /// Returns whether the peer has said that this site was removed, since it has the number `own`.
     pub(crate) fn has_removed(&self, own: u32) -> bool {
         self.is_removed

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_model::{RowVersion, limits};
+use cairn_model::limits;
 use cairn_rpc::sites::{SiteAddress, SiteConnection};
 use cairn_wire::metadata::SharedMember;
 use cairn_wire::sites::request::Call;
@@ -17,26 +17,22 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::members::{self, SiteMembers};
 use crate::messages::{PeerAnswer, encoded};
-use crate::position::vector;
+use crate::position::{stamp, vector};
 use crate::{Exchange, invitation, tuning};
 
 /// Returns whether a member gets connections of this site.
 fn needs_offers(members: &SiteMembers, row: &SharedMember, now_ms: u64) -> bool {
-    let stamp_of = |row: &SharedMember| {
-        let version = RowVersion::from_bytes(&row.stamp);
-        version.and_then(RowVersion::timed).unwrap_or_default()
-    };
     if row.addresses.is_empty() || row.public_key == members.own.public_key {
         return false;
     }
     if members.own.addresses.is_empty() {
-        return !row.removed || now_ms < stamp_of(row).time_ms + tuning::OFFER_AFTER_REMOVAL_MS;
+        return !row.removed || now_ms < stamp(&row.stamp).time_ms + tuning::OFFER_AFTER_REMOVAL_MS;
     }
     // A peer has to pull a new address of this site before it can use it.
     members.progress.peers.iter().any(|peer| {
         peer.member == row.member
             && !peer.heard.is_empty()
-            && !vector(&peer.heard).covers(stamp_of(&members.own))
+            && !vector(&peer.heard).covers(stamp(&members.own.stamp))
     })
 }
 

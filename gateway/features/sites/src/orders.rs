@@ -46,7 +46,7 @@ pub(crate) async fn give(
     request: Option<RepairRequest>,
 ) -> Result<bool, S3Error> {
     let last = read(service, member).await?;
-    let line: LineState = documents::read(service, &documents::of_line(member)).await?;
+    let line = LineState::read(service, member).await?;
     if is_pending(&last, &line) && (last.takes_old || request.is_none()) {
         return Ok(request.is_some_and(|request| request.buckets == last.buckets));
     }

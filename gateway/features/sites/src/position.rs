@@ -1,14 +1,21 @@
 //! Where a receiver will be when the deltas so far are merged. It can ask for further ones from there before they are.
 
 use bytes::Bytes;
-use cairn_model::limits;
-use cairn_sites::{Comparison, Span, Vector};
+use cairn_model::{RowVersion, limits};
+use cairn_sites::{Comparison, Span, Stamp, Vector};
 use cairn_wire::metadata::site_delta::Extent;
 use cairn_wire::metadata::{GetDelta, Inbox, SiteDelta, SiteProgress};
 
 /// Reads a vector. An invalid one counts as empty here, and the state machine refuses its delta.
 pub(crate) fn vector(bytes: &[u8]) -> Vector {
     Vector::from_bytes(bytes).unwrap_or_default()
+}
+
+/// Reads a stamp. An invalid one counts as the oldest.
+pub(crate) fn stamp(bytes: &[u8]) -> Stamp {
+    RowVersion::from_bytes(bytes)
+        .and_then(|version| version.timed())
+        .unwrap_or_default()
 }
 
 /// The position of a receiver in the rows of one sender.

@@ -7,8 +7,8 @@ use cairn_boxed::boxed;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::{GetSiteProgress, SiteProgress};
 
+use crate::Exchange;
 use crate::line_state::LineState;
-use crate::{Exchange, documents};
 
 impl Exchange {
     /// Reads the state of this cluster among the sites.
@@ -37,8 +37,7 @@ impl Exchange {
             return Ok(State::Joining);
         }
         for peer in &progress.peers {
-            let line: LineState =
-                documents::read(&self.service, &documents::of_line(peer.member)).await?;
+            let line = LineState::read(&self.service, peer.member).await?;
             if line.has_removed(progress.member) {
                 return Ok(State::Removed);
             }

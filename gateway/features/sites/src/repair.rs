@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use cairn_model::{RowVersion, limits};
+use cairn_model::limits;
 use cairn_sites::{Stamp, Vector};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{GetDelta, GetDigest, GetSiteProgress, SharedVersion, SiteDelta};
@@ -14,7 +14,7 @@ use cairn_wire::sites::RepairOrder;
 use crate::contents::has_chunks;
 use crate::error::{ExchangeFault, UNEXPECTED};
 use crate::line::{OwnedBucket, PeerLine};
-use crate::position::{self, vector};
+use crate::position::{self, stamp, vector};
 use crate::{entries, transfer, tuning};
 
 struct RepairPass<'a> {
@@ -63,12 +63,6 @@ fn bucket_of(version: &SharedVersion) -> OwnedBucket {
         name: version.bucket.clone(),
         owner: version.bucket_owner.clone(),
     }
-}
-
-fn stamp(bytes: &[u8]) -> Stamp {
-    RowVersion::from_bytes(bytes)
-        .and_then(|version| version.timed())
-        .unwrap_or_default()
 }
 
 impl RepairPass<'_> {

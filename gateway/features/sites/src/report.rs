@@ -86,8 +86,7 @@ impl Exchange {
         // A change moves from the line to a queue and then to the owed versions, so none is missed in this order.
         let mut lines = Vec::new();
         for peer in members.peers() {
-            let line: LineState =
-                documents::read(service, &documents::of_line(peer.member)).await?;
+            let line = LineState::read(service, peer.member).await?;
             lines.push((peer, line, service.first_queues(peer.member).await?));
         }
         let (mut owed, holds) = (OwedList::read(service).await?, lacks::holds(service).await?);

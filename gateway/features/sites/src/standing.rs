@@ -11,7 +11,7 @@ use cairn_world::lock;
 
 use crate::absence::{Moment, Obstacle};
 use crate::line_state::LineState;
-use crate::{Exchange, documents, tuning};
+use crate::{Exchange, tuning};
 
 /// How often a site looks at its lines just after its return, so that a restart does not cost seconds.
 const LOOK_SOON: Duration = Duration::from_millis(250);
@@ -53,7 +53,7 @@ impl Exchange {
         };
         let mut lines = BTreeMap::new();
         for peer in &progress.peers {
-            let line = documents::read(&self.service, &documents::of_line(peer.member)).await?;
+            let line = LineState::read(&self.service, peer.member).await?;
             lines.insert(peer.member, line);
         }
         let lacks_network = self.lacks_network(&lines, now).await?;
