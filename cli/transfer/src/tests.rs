@@ -381,7 +381,8 @@ fn a_dry_run_foresees_a_full_quota_and_a_missing_key() {
             objects: Contents::from([("old".to_owned(), b"old".to_vec())]),
             sealed: BTreeSet::from(["old".to_owned()]),
             foresees: true,
-            quota: Some(5),
+            quota: Some(9),
+            leased: 4,
             ..FakeBucket::default()
         })),
         prefix: ObjectName {

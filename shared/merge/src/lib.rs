@@ -39,7 +39,7 @@ pub use comparison::{Comparison, Cutter, Range, Span};
 pub use conflict::{Defeat, Written};
 pub use edits::{Edit, EditedTags, common_grants};
 pub use grants::{RecordChange, RecordTiming};
-pub use lock::{Lock, MergedRetentions, Mode, Retention};
+pub use lock::{Lock, MergedRetentions};
 pub use parted_row::{MergedRow, PartHistory, PartStamps, PartedRow, SiteVectors};
 pub use progress::{Extent, Head, Member, Peer, Plan, Progress, Refusal, Request};
 pub use removals::KnownRemovals;

@@ -1,27 +1,10 @@
 //! Merges the changes of retentions and legal holds.
 
+use cairn_model::object_lock::{Retention, RetentionMode};
 use cairn_model::planted::{Bug, planted};
 
 use crate::row::{Stamped, keep_greater, keep_newer};
 use crate::vector::{Stamp, Vector};
-
-/// The mode of a retention.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
-    /// A caller with a special permission can shorten the retention.
-    Governance,
-    /// Nobody can.
-    Compliance,
-}
-
-/// The protection of a version until a time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Retention {
-    /// The mode.
-    pub mode: Mode,
-    /// The first millisecond without protection.
-    pub until_ms: u64,
-}
 
 /// The two retentions that a version can have. Each protects it until its own end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,10 +20,7 @@ impl MergedRetentions {
     #[must_use]
     pub fn new(newest: Option<Retention>, compliance_until_ms: u64) -> Self {
         let is_set = compliance_until_ms != 0 && !planted(Bug::SiteComplianceShortened);
-        let compliance = is_set.then_some(Retention {
-            mode: Mode::Compliance,
-            until_ms: compliance_until_ms,
-        });
+        let compliance = is_set.then_some(Retention::compliance(compliance_until_ms));
         Self { newest, compliance }
     }
 
@@ -71,7 +51,7 @@ impl Lock {
     /// Replaces or removes the retention.
     pub fn set_retention(&mut self, stamp: Stamp, retention: Option<Retention>) {
         keep_newer(&mut self.retention, Some(&Stamped::new(stamp, retention)));
-        let compliance = retention.filter(|one| one.mode == Mode::Compliance);
+        let compliance = retention.filter(|one| one.mode == RetentionMode::Compliance);
         let end = compliance.map(|one| Stamped::new(stamp, one.until_ms));
         keep_greater(&mut self.compliance_until_ms, end);
         if retention.is_some() {
@@ -143,9 +123,9 @@ impl Lock {
         let mut is_changed = false;
         let until_ms = self.retentions(None).shown().map(|one| one.until_ms);
         if let Some(change) = weakened.retention
-            && change
-                .value
-                .is_some_and(|one| one.mode == Mode::Governance && Some(one.until_ms) > until_ms)
+            && change.value.is_some_and(|one| {
+                one.mode == RetentionMode::Governance && Some(one.until_ms) > until_ms
+            })
             && !other.protections.covers(change.stamp)
         {
             self.set_retention(draw(), change.value);
@@ -179,36 +159,36 @@ mod tests {
     use super::*;
     use crate::vector::stamp;
 
-    fn retained(stamp: Stamp, mode: Mode, until_ms: u64) -> Lock {
+    fn retained(stamp: Stamp, mode: RetentionMode, until_ms: u64) -> Lock {
         let mut lock = Lock::default();
         lock.set_retention(stamp, Some(Retention { mode, until_ms }));
         lock
     }
 
-    fn applying(lock: &Lock, now_ms: u64) -> Option<(Mode, u64)> {
+    fn applying(lock: &Lock, now_ms: u64) -> Option<(RetentionMode, u64)> {
         let retention = lock.retention_at(now_ms, None);
         retention.map(|one| (one.mode, one.until_ms))
     }
 
     #[test]
     fn compliance_mode_keeps_the_later_end() {
-        let mut lock = retained(stamp(1, 9), Mode::Compliance, 100);
-        assert!(lock.merge(&retained(stamp(2, 1), Mode::Compliance, 200)));
-        assert_eq!(applying(&lock, 0), Some((Mode::Compliance, 200)));
+        let mut lock = retained(stamp(1, 9), RetentionMode::Compliance, 100);
+        assert!(lock.merge(&retained(stamp(2, 1), RetentionMode::Compliance, 200)));
+        assert_eq!(applying(&lock, 0), Some((RetentionMode::Compliance, 200)));
     }
 
     #[test]
     fn a_newer_retention_in_governance_mode_follows_one_in_compliance_mode() {
-        let mut lock = retained(stamp(1, 9), Mode::Governance, 300);
-        lock.merge(&retained(stamp(2, 1), Mode::Compliance, 200));
-        assert_eq!(applying(&lock, 199), Some((Mode::Compliance, 200)));
-        assert_eq!(applying(&lock, 200), Some((Mode::Governance, 300)));
+        let mut lock = retained(stamp(1, 9), RetentionMode::Governance, 300);
+        lock.merge(&retained(stamp(2, 1), RetentionMode::Compliance, 200));
+        assert_eq!(applying(&lock, 199), Some((RetentionMode::Compliance, 200)));
+        assert_eq!(applying(&lock, 200), Some((RetentionMode::Governance, 300)));
     }
 
     #[test]
     fn the_lock_of_the_creation_applies_until_it_is_changed() {
         let initial = Some(Retention {
-            mode: Mode::Governance,
+            mode: RetentionMode::Governance,
             until_ms: 100,
         });
         let mut lock = Lock::default();

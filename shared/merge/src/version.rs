@@ -189,8 +189,9 @@ impl Content for &str {
 
 #[cfg(test)]
 mod tests {
+    use cairn_model::object_lock::{Retention, RetentionMode};
+
     use super::*;
-    use crate::lock::{Mode, Retention};
     use crate::vector::stamp;
 
     type Text = Version<&'static str, &'static str>;
@@ -237,7 +238,7 @@ mod tests {
         let (mut here, mut there) = shared();
         let compliance = |until_ms| {
             Some(Retention {
-                mode: Mode::Compliance,
+                mode: RetentionMode::Compliance,
                 until_ms,
             })
         };

@@ -21,6 +21,7 @@ pub mod jobs;
 pub mod listing;
 pub mod pools;
 pub mod rollbacks;
+pub mod rules;
 pub mod successors;
 
 #[allow(

@@ -31,6 +31,8 @@ pub(super) struct FakeBucket {
     pub(super) foresees: bool,
     /// The most bytes of all objects.
     pub(super) quota: Option<usize>,
+    /// The length of the chunks that belong to no object. They count towards the quota.
+    pub(super) leased: usize,
     /// A page of a listing fails if it would have this key.
     pub(super) unlistable: Option<String>,
     /// The keys whose deletion was carried out, with repetitions.
@@ -108,7 +110,7 @@ impl FakeBucket {
             }
             "/v1/buckets/bucket/usage" if self.foresees => json!({
                 "name": BUCKET, "account": "root", "objects": 0, "versions": 0, "delete_markers": 0,
-                "bytes": self.used(), "quota": { "bytes": self.quota }, "counting": false,
+                "bytes": self.used(), "leased_bytes": self.leased, "quota": { "bytes": self.quota }, "counting": false,
             }),
             _ => return None,
         };
@@ -197,7 +199,7 @@ impl FakeBucket {
         if let Some(refused) = self.refusal_of_write(&key, request) {
             return refused;
         }
-        let used = self.used();
+        let used = self.used() + self.leased;
         if self
             .quota
             .is_some_and(|quota| used + request.body.len() > quota)

@@ -1,36 +1,10 @@
 //! Object lock: what protects a version of an object from its deletion.
 
 use cairn_model::limits::RETENTION_YEARS_MAX;
+use cairn_model::object_lock::RetentionMode;
 
 use crate::dates::Timestamp;
 use crate::error::{Code, S3Error};
-
-/// How strictly a retention protects a version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RetentionMode {
-    /// Callers with the permission `s3:BypassGovernanceRetention` can end the protection.
-    Governance,
-    /// No caller can end the protection.
-    Compliance,
-}
-
-impl RetentionMode {
-    /// Parses the name that S3 gives a mode. Letter case matters, as on AWS.
-    #[must_use]
-    pub fn parse(name: &str) -> Option<Self> {
-        let mut modes = [Self::Governance, Self::Compliance].into_iter();
-        modes.find(|mode| mode.name() == name)
-    }
-
-    /// Returns the name that S3 gives the mode.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Governance => "GOVERNANCE",
-            Self::Compliance => "COMPLIANCE",
-        }
-    }
-}
 
 /// Protects a version until a point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

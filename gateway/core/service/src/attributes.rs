@@ -10,7 +10,9 @@ use cairn_objects::settings::Tag;
 use cairn_objects::{Code, ObjectKey, ObjectTags, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
-pub(crate) use lock::{default_retention, default_retention_row, lock, lock_row, retention_row};
+pub(crate) use lock::{
+    default_retention, default_retention_row, lock, lock_row, protection, retention_row,
+};
 
 /// The stored name of the redirection of an object.
 const REDIRECT: &str = "x-amz-website-redirect-location";

@@ -3,19 +3,20 @@
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::readability::Readability;
+use cairn_model::object_lock::{Governance, RetentionClock};
 use cairn_objects::conditions::EtagMatch;
 use cairn_objects::encryption::RequestedEncryption;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
+use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::find_version::Which;
-use cairn_wire::metadata::{Refusal, RetentionMode};
 
 use crate::access::{
     About, Change, Encrypted, Existing, Facet, Intent, ListParameters, Listed, NewAcl, Writing,
 };
 use crate::listings::ListObjects;
 use crate::objects::{DeleteObject, Version};
-use crate::{BucketAccess, Service};
+use crate::{BucketAccess, Service, attributes};
 
 /// A listing of this many names with a delimiter has a neighbour if there is one: only the object and the folder with the
 /// name of the prefix can come before it.
@@ -51,7 +52,8 @@ pub fn refuse_neighbours(prefix: &str, names: &[String]) -> Result<(), S3Error> 
 }
 
 impl Service {
-    /// Checks a deletion of the object or version `row`. `snapshots` are those of the bucket, the oldest first.
+    /// Checks a deletion of the object or version `row`. `clock` comes from [`Service::retention_clock`]. `snapshots` are
+    /// those of the bucket, the oldest first.
     ///
     /// # Errors
     /// Those of [`Service::delete_object`].
@@ -61,6 +63,7 @@ impl Service {
         access: &BucketAccess,
         object: DeleteObject<'_>,
         row: &wire::Object,
+        clock: RetentionClock,
         snapshots: &[wire::ListedBucketSnapshot],
     ) -> Result<(), S3Error> {
         let delete = Intent::Delete {
@@ -72,21 +75,17 @@ impl Service {
         let Some(id) = object.version_id else {
             return Ok(());
         };
-        if let Some(lock) = row.attributes.as_ref().and_then(|row| row.lock) {
-            let retention = lock.retention.unwrap_or_default();
+        let protection = attributes::protection(row);
+        let mut verdict = protection.check_removal(clock, Governance::Enforced);
+        if verdict.is_err() && object.bypass_governance {
             let about = About::Change(Change::BypassGovernance(None));
-            let bypass = about.intent(
-                object.key,
-                Version::Id(VersionId::parse(id)?),
-                Existing::Unknown,
-            );
-            let is_bypassed = object.bypass_governance
-                && retention.mode() == RetentionMode::Governance
-                && self.allows(access, bypass).await?;
-            if lock.legal_hold || !is_bypassed && retention.until_ms > self.clock.wall() {
-                return Err(error::of_refusal(Refusal::ObjectLocked, ""));
+            let version = Version::Id(VersionId::parse(id)?);
+            let bypass = about.intent(object.key, version, Existing::Unknown);
+            if self.allows(access, bypass).await? {
+                verdict = protection.check_removal(clock, Governance::Bypassed);
             }
         }
+        verdict.map_err(|refusal| error::of_refusal(refusal.into(), ""))?;
         // If the first snapshot after a version does not show it, no later snapshot does.
         let Some(first) = snapshots.iter().find(|one| one.stamp > row.version) else {
             return Ok(());

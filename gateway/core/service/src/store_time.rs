@@ -6,6 +6,7 @@
 
 use cairn_boxed::boxed;
 use cairn_model::limits::CLOCK_JUMP_MAX_MS;
+use cairn_model::object_lock::RetentionClock;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 
@@ -25,6 +26,29 @@ impl Service {
         Ok(self.path.metadata.configured(query).await?.time_ms)
     }
 
+    /// Predicts the time at which the state machine would check the retentions of a bucket for a command that is sent now.
+    #[boxed]
+    pub async fn retention_clock(&self, bucket: &wire::Bucket) -> Result<RetentionClock, S3Error> {
+        let mut clock = RetentionClock {
+            now_ms: self.voters_wall(),
+            is_suspended: false,
+        };
+        if bucket.object_lock {
+            let cluster = self.cluster().read_cluster().await?;
+            let status = self
+                .cluster()
+                .read_status()
+                .await?
+                .clock
+                .unwrap_or_default();
+            // The command moves the time of an idle store forward to the leader's clock, and so also makes a pending jump.
+            clock.now_ms = clock.now_ms.max(cluster.time_ms);
+            clock.is_suspended =
+                cluster.clock_suspended || status.suspended && status.ahead_ms == 0;
+        }
+        Ok(clock)
+    }
+
     async fn is_store_behind(&self) -> Result<bool, S3Error> {
         let time_ms = self.metadata_time().await?;
         Ok(self.latest_wall().saturating_sub(time_ms) > CLOCK_JUMP_MAX_MS)
@@ -33,10 +57,15 @@ impl Service {
     /// The later of this gateway's time and the voters' time. The leader dates objects by its own clock, however right
     /// the clock of the gateway is.
     fn latest_wall(&self) -> u64 {
+        self.clock.wall().max(self.voters_wall())
+    }
+
+    /// The time of the voters' clocks, or of this gateway's until it has measured the difference.
+    fn voters_wall(&self) -> u64 {
         let board = self.health.get();
         let offset = board.and_then(|board| board.clocks.offset(self.clock.as_ref()));
-        let behind_ms = offset.map_or(0, |offset| offset.ahead_ms.min(0).unsigned_abs());
-        self.clock.wall().saturating_add(behind_ms)
+        let ahead_ms = offset.map_or(0, |offset| offset.ahead_ms);
+        self.clock.wall().saturating_sub_signed(ahead_ms)
     }
 
     /// Fails while the clock has made a jump that the store has not followed. Call it only when there is something to

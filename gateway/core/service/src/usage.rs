@@ -9,11 +9,13 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
+use cairn_model::quota::{Amount, QuotaUse};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{Refusal, Versioning};
+use cairn_wire::rules::quota_use;
 use serde::{Deserialize, Serialize};
 
 use crate::chunks::ChunkTarget;
@@ -98,6 +100,26 @@ impl Usage {
 pub struct PlannedUsage {
     bytes: u64,
     versions: u64,
+    /// By how much the bucket has shrunk. `bytes` is 0 then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    freed_bytes: Option<u64>,
+}
+
+/// The quotas that apply to a write.
+struct Quotas {
+    bucket: QuotaUse,
+    account: QuotaUse,
+}
+
+impl Quotas {
+    fn check(&self, growth: Amount) -> Result<(), S3Error> {
+        for (whose, quota) in [("bucket", self.bucket), ("account", self.account)] {
+            if quota.is_exceeded_by(growth) {
+                return Err(error::quota_exceeded(whose));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Where the bytes of a new object come from.
@@ -316,19 +338,21 @@ impl Service {
         if self.unlimited.get(&name, begun).is_some() {
             return Ok(0);
         }
-        let answer = self.path.metadata.usage(of_account(account)).await;
-        let usage = Usage::new(account, account, answer?);
-        let Some(quota) = usage.quota.bytes else {
+        let answer = self.path.metadata.usage(of_account(account)).await?;
+        let quota = quota_use(answer.quota, answer.usage, answer.leased_bytes);
+        if quota.quota.bytes == 0 {
             self.unlimited.put(&name, begun, Some(&()));
             return Ok(0);
-        };
+        }
         let mut allowance = 0;
         if let Some(ChunkTarget { access, key, .. }) = replaces {
-            let replaced = self.replaced_length(access.bucket(), key.as_str().as_bytes());
-            allowance = replaced.await?.unwrap_or(0);
+            let replaced = self.replaced_version(access.bucket(), key.as_str().as_bytes());
+            allowance = replaced.await?.map_or(0, |version| version.length);
         }
-        let charged = usage.bytes.saturating_add(usage.leased_bytes + length);
-        if charged.saturating_sub(allowance) > quota {
+        if quota
+            .with_allowance(allowance)
+            .is_exceeded_by(Amount::of_bytes(length))
+        {
             return Err(error::quota_exceeded("account"));
         }
         Ok(allowance)
@@ -346,33 +370,33 @@ impl Service {
         key: &ObjectKey,
         source: &wire::Object,
     ) -> Result<(), S3Error> {
-        let Some(usages) = self.limited_usages(bucket).await? else {
+        let Some(mut quotas) = self.quotas(bucket).await? else {
             return Ok(());
         };
-        let annotations = source.annotations.as_ref().map_or(0, |all| all.length);
-        let length = source.length.saturating_add(annotations);
-        let replaced = self
-            .replaced_length(bucket, key.as_str().as_bytes())
-            .await?;
-        for (whose, mut answer) in [("bucket", usages.0), ("account", usages.1)] {
-            let usage = answer.usage.get_or_insert_default();
-            usage.bytes = usage.bytes.saturating_add(planned.bytes);
-            usage.versions = usage.versions.saturating_add(planned.versions);
-            if exceeds(&answer, length, replaced) {
-                return Err(error::quota_exceeded(whose));
-            }
+        let freed_bytes = planned.freed_bytes.unwrap_or(0);
+        for QuotaUse { stored, .. } in [&mut quotas.bucket, &mut quotas.account] {
+            stored.bytes = stored
+                .bytes
+                .saturating_add(planned.bytes)
+                .saturating_sub(freed_bytes);
+            stored.versions = stored.versions.saturating_add(planned.versions);
         }
-        let bytes = planned.bytes.saturating_add(length);
-        planned.bytes = bytes.saturating_sub(replaced.unwrap_or(0));
-        planned.versions = planned.versions.saturating_add(replaced.is_none().into());
+        let replaced = self.replaced_version(bucket, key.as_str().as_bytes());
+        let replaced = replaced.await?.as_ref().map(charged_length);
+        let growth = Amount::of_version(charged_length(source), replaced);
+        quotas.check(growth)?;
+        let added = planned.bytes.saturating_add(charged_length(source));
+        let freed = freed_bytes.saturating_add(replaced.unwrap_or(0));
+        *planned = PlannedUsage {
+            bytes: added.saturating_sub(freed),
+            versions: planned.versions.saturating_add(growth.versions),
+            freed_bytes: freed.checked_sub(added),
+        };
         Ok(())
     }
 
-    /// Returns the usage of a bucket and of its account, unless neither has a quota.
-    async fn limited_usages(
-        &self,
-        bucket: &wire::Bucket,
-    ) -> Result<Option<(wire::UsageAnswer, wire::UsageAnswer)>, S3Error> {
+    /// Returns the quotas of a bucket and of its account, unless neither has one.
+    async fn quotas(&self, bucket: &wire::Bucket) -> Result<Option<Quotas>, S3Error> {
         let begun = self.clock.monotonic();
         if self.unlimited.get(&bucket.name, begun).is_some() {
             return Ok(None);
@@ -386,7 +410,10 @@ impl Service {
             self.unlimited.put(&bucket.name, begun, Some(&()));
             return Ok(None);
         }
-        Ok(Some((in_bucket, in_account)))
+        Ok(Some(Quotas {
+            bucket: quota_use(in_bucket.quota, in_bucket.usage, in_bucket.leased_bytes),
+            account: quota_use(in_account.quota, in_account.usage, in_account.leased_bytes),
+        }))
     }
 
     /// Refuses an object whose commit would exceed a quota.
@@ -398,32 +425,29 @@ impl Service {
         bytes: NewBytes,
     ) -> Result<(), S3Error> {
         let bucket = access.bucket();
-        let Some((in_bucket, mut in_account)) = self.limited_usages(bucket).await? else {
+        let Some(mut quotas) = self.quotas(bucket).await? else {
             return Ok(());
         };
         if bytes == NewBytes::OfChunks {
-            in_account.leased_bytes = 0;
+            quotas.account.leased_bytes = 0;
         }
-        let exceeded = |replaced: Option<u64>| {
-            let mut all = [("bucket", &in_bucket), ("account", &in_account)].into_iter();
-            all.find(|(_, usage)| exceeds(usage, length, replaced))
-        };
-        if exceeded(None).is_none() {
+        // Most writes fit even if they replace nothing, and need no further query.
+        if quotas.check(Amount::of_version(length, None)).is_ok() {
             return Ok(());
         }
-        let replaced = self.replaced_length(bucket, key).await?;
-        match exceeded(replaced) {
-            Some((whose, _)) => Err(error::quota_exceeded(whose)),
-            None => Ok(()),
-        }
+        let replaced = self.replaced_version(bucket, key).await?;
+        quotas.check(Amount::of_version(
+            length,
+            replaced.as_ref().map(charged_length),
+        ))
     }
 
-    /// Returns the length of the version that a write replaces, if there is one.
-    async fn replaced_length(
+    /// Returns the version that a write replaces, if there is one.
+    async fn replaced_version(
         &self,
         bucket: &wire::Bucket,
         key: &[u8],
-    ) -> Result<Option<u64>, S3Error> {
+    ) -> Result<Option<wire::Object>, S3Error> {
         if bucket.versioning() == Versioning::Enabled {
             return Ok(None);
         }
@@ -437,7 +461,7 @@ impl Service {
         let found = self.path.metadata.find_version(null_version).await?.object;
         Ok(found
             .filter(|object| !object.delete_marker)
-            .map(|object| object.length))
+            .map(|object| *object))
     }
 }
 
@@ -455,18 +479,10 @@ fn of_account(account: &str) -> wire::GetUsage {
     }
 }
 
-/// Returns whether a new version exceeds a quota, as the metadata would decide. `replaced` is the length of
-/// the version that it replaces.
-fn exceeds(answer: &wire::UsageAnswer, length: u64, replaced: Option<u64>) -> bool {
-    let usage = answer.usage.unwrap_or_default();
-    let quota = answer.quota.unwrap_or_default();
-    let freed = replaced.unwrap_or(0);
-    let exceeds = |now: u64, most: u64| most != 0 && now > most;
-    let charged = usage.bytes.saturating_add(answer.leased_bytes);
-    let bytes = charged.saturating_sub(freed).saturating_add(length);
-    let has_more_bytes = length > freed && exceeds(bytes, quota.bytes);
-    has_more_bytes
-        || replaced.is_none() && exceeds(usage.versions.saturating_add(1), quota.versions)
+/// Returns the bytes of a version that count towards quotas.
+fn charged_length(version: &wire::Object) -> u64 {
+    let annotations = version.annotations.as_ref().map_or(0, |all| all.length);
+    version.length.saturating_add(annotations)
 }
 
 /// Explains why a quota was not set.
@@ -485,32 +501,56 @@ fn refused(refused: CommitError) -> UsageError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{TestGateway, key};
 
-    #[test]
-    fn only_what_is_added_can_exceed_a_quota() {
-        let answer = |bytes, versions| wire::UsageAnswer {
-            usage: Some(wire::Usage {
-                bytes: 90,
-                versions: 3,
-                ..wire::Usage::default()
-            }),
-            quota: Some(wire::Quota { bytes, versions }),
-            ..wire::UsageAnswer::default()
-        };
-        for (quota, length, replaced, is_over) in [
-            ((100, 0), 10, None, false),
-            ((100, 0), 11, None, true),
-            ((100, 0), 11, Some(1), false),
-            ((50, 0), 20, Some(20), false),
-            ((50, 0), 21, Some(20), true),
-            ((0, 3), 1, None, true),
-            ((0, 3), 1, Some(1), false),
-            ((0, 4), 1, None, false),
-            ((0, 0), u64::MAX, None, false),
+    #[tokio::test]
+    async fn a_dry_run_refuses_the_same_writes_as_the_state_machine() {
+        // The bucket has 20 bytes: `plain` has 10, and `annotated` has 4 and an annotation of 6.
+        for (bytes, versions, writes, expected) in [
+            (25, 0, [("new", 5), ("other", 1)], [true, false]),
+            (20, 0, [("plain", 2), ("new", 8)], [true, true]),
+            (20, 0, [("plain", 2), ("new", 9)], [true, false]),
+            (20, 0, [("annotated", 10), ("new", 1)], [true, false]),
+            (5, 0, [("plain", 10), ("annotated", 11)], [true, false]),
+            (0, 2, [("new", 0), ("plain", 99)], [false, true]),
         ] {
-            let answer = answer(quota.0, quota.1);
-            let decided = exceeds(&answer, length, replaced);
-            assert_eq!(decided, is_over, "{quota:?} {length} {replaced:?}");
+            let gateway = TestGateway::new();
+            gateway.create_bucket("bucket").await;
+            gateway.put("bucket", "plain", vec![0; 10]).await;
+            gateway.put("bucket", "annotated", vec![0; 4]).await;
+            gateway
+                .annotate("bucket", "annotated", "note", "sixsix".into())
+                .await;
+            let (service, name) = (&gateway.service, BucketName::parse("bucket").unwrap());
+            let quota = wire::Quota { bytes, versions }.into();
+            service
+                .set_quota(Holder::Bucket(&name), quota)
+                .await
+                .unwrap();
+            let access = gateway.access("bucket").await;
+
+            let (mut usage, mut planned, mut written) =
+                (PlannedUsage::default(), Vec::new(), Vec::new());
+            for (name, length) in writes {
+                let source = wire::Object {
+                    length,
+                    ..wire::Object::default()
+                };
+                let key = key(name);
+                let plan = service.plan_version(access.bucket(), &mut usage, &key, &source);
+                planned.push(plan.await.is_ok());
+            }
+            for (name, length) in writes {
+                let (key, body) = (key(name), vec![1; usize::try_from(length).unwrap()]);
+                written.push(
+                    service
+                        .put_text(&access, &key, "text/plain", body.into())
+                        .await
+                        .is_ok(),
+                );
+            }
+            assert_eq!(written, expected, "{writes:?}");
+            assert_eq!(planned, written, "{writes:?}");
         }
     }
 }

@@ -27,6 +27,7 @@ use cairn_job_runner::{
 };
 use cairn_jobs::Notifications;
 use cairn_model::limits::LIST_KEYS_MAX;
+use cairn_model::object_lock::RetentionClock;
 use cairn_remote::s3::{Listing, Store};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
@@ -133,6 +134,7 @@ struct CompareStep {
     entry: Entry,
     access: BucketAccess,
     now: Timestamp,
+    retention_clock: RetentionClock,
     has_other_sources: bool,
     /// The error with which the job ends if it finds an object to delete.
     refusal: Option<S3Error>,
@@ -153,6 +155,7 @@ struct Comparison<'a> {
     access: BucketAccess,
     prefix: &'a str,
     now: Timestamp,
+    retention_clock: RetentionClock,
     has_other_sources: bool,
     refusal: Option<&'a S3Error>,
     source_id: SourceId,
@@ -367,6 +370,7 @@ impl CompareStep {
             access: self.access.clone(),
             prefix: &self.specification.prefix,
             now: self.now,
+            retention_clock: self.retention_clock,
             has_other_sources: self.has_other_sources,
             refusal: self.refusal.as_ref(),
             source_id: self.specification.source_id(),
@@ -539,6 +543,7 @@ impl Kind for Compare {
             Purpose::Delete => withdrawn::refusal(&record, &specification, &store).await?,
         };
         let step = Arc::new(CompareStep {
+            retention_clock: work.service.retention_clock(access.bucket()).await?,
             refusal,
             has_other_sources: record.has_other_sources(&specification.source_id()),
             handovers: record.handovers,

@@ -1,4 +1,5 @@
 mod destinations;
+mod locks;
 mod permissions;
 mod restores;
 mod safety;

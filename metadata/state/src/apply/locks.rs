@@ -1,13 +1,10 @@
 //! Object lock: which versions may not be deleted yet, and which callers may change that.
 //!
-//! The end of a retention is compared with state-machine time, which is the same on every voter. While
-//! a jump of the clock waits for an operator, no retention ends.
-//!
-//! See <https://docs.aws.amazon.com/AmazonS3/latest/userguide/object-lock.html>
+//! The rule is in [`cairn_model::object_lock`]. It is checked with state-machine time, which is the same on every voter.
 
 use crate::query::retention::{retentions, stored_retention};
 use cairn_model::limits;
-use cairn_model::planted::{Bug, planted};
+use cairn_model::object_lock::{Governance, LockRefusal, Protection, RetentionClock};
 use cairn_wire::metadata::{
     Attributes, Bucket, BucketPart, ChangeEvent, DefaultRetention, ObjectLock,
     PutLockConfiguration, PutObjectLock, Refusal, Reply, Retention, RetentionMode, Versioning,
@@ -29,41 +26,26 @@ pub(super) fn check_removal(
     row: &ObjectRow,
     bypass: bool,
 ) -> Result<(), Stop> {
-    if let Some(retention) = compliance(row) {
-        check_end(txn, context, retention, bypass)?;
-    }
-    let Some(lock) = row.attributes.as_ref().and_then(|one| one.lock) else {
-        return Ok(());
+    let both = retentions(row);
+    let lock = row.attributes.as_ref().and_then(|one| one.lock);
+    let protection = Protection {
+        legal_hold: lock.is_some_and(|lock| lock.legal_hold),
+        retention: both.newest,
+        site_compliance: both.compliance,
     };
-    if lock.legal_hold && !(bypass && planted(Bug::BypassIgnoresHolds)) {
-        return refuse(Refusal::ObjectLocked);
-    }
-    match lock.retention {
-        Some(retention) => check_end(txn, context, retention, bypass),
-        None => Ok(()),
+    Ok(protection.check_removal(clock(txn, context), Governance::bypassed_if(bypass))?)
+}
+
+fn clock(txn: &Transaction<'_>, context: &Context) -> RetentionClock {
+    RetentionClock {
+        now_ms: context.now_ms,
+        is_suspended: txn.counters().clock_suspended,
     }
 }
 
-/// The latest end that any site has set in compliance mode. It applies even if another site has made a newer change.
-fn compliance(row: &ObjectRow) -> Option<Retention> {
-    retentions(row).compliance.map(stored_retention)
-}
-
-/// Refuses unless a retention has ended or can be bypassed.
-fn check_end(
-    txn: &Transaction<'_>,
-    context: &Context,
-    retention: Retention,
-    bypass: bool,
-) -> Result<(), Stop> {
-    match retention.mode() {
-        RetentionMode::None => Ok(()),
-        RetentionMode::Governance if bypass => Ok(()),
-        _ if context.now_ms < retention.until_ms => refuse(Refusal::ObjectLocked),
-        _ if txn.counters().clock_suspended && !planted(Bug::RetentionEndsInClockJump) => {
-            refuse(Refusal::ClockSuspended)
-        }
-        _ => Ok(()),
+impl From<LockRefusal> for Stop {
+    fn from(refusal: LockRefusal) -> Self {
+        Self::Refused(refusal.into(), String::new())
     }
 }
 
@@ -123,14 +105,16 @@ pub(super) fn put_lock(
         return malformed("the bucket has no object lock");
     }
     let mut found = versions::require(txn, bucket.id, &command.key, &command.version)?;
-    let binding = compliance(&found.row);
+    let both = retentions(&found.row);
     let attributes = found.row.attributes.get_or_insert_default();
     let mut lock = attributes.lock.unwrap_or_default();
     if let Some(asked) = command.retention {
         let asked = checked(asked)?;
-        let olds = [lock.retention, binding].into_iter().flatten();
-        for old in olds.filter(|old| !extends(asked, *old)) {
-            check_end(txn, context, old, command.bypass_governance)?;
+        let governance = Governance::bypassed_if(command.bypass_governance);
+        for old in [both.newest, both.compliance].into_iter().flatten() {
+            if !extends(asked, stored_retention(old)) {
+                old.check_end(clock(txn, context), governance)?;
+            }
         }
         lock.retention = asked;
     }

@@ -8,8 +8,10 @@ use std::ops::Bound;
 use bytes::Bytes;
 use cairn_model::format_version::{LEVEL_OF_ORGANISATIONS, LEVEL_OF_SAFE_DEFAULTS};
 use cairn_model::limits;
+use cairn_model::quota::Amount;
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{Bucket, Refusal, Reply, Versioning};
+use cairn_wire::rules::quota_use;
 
 use super::{Context, Stop, Transaction, versions};
 use crate::keyspace::KeyKind as _;
@@ -68,13 +70,13 @@ pub(super) fn check_quotas(
             continue;
         }
         let stored = row.usage.unwrap_or_default().bytes;
-        // If the usage is above the quota already, objects can still be replaced with ones that are not longer.
-        let limit = quota.max(stored);
-        let kept = stored.saturating_sub(replaced_length(txn, bucket, key)?);
-        if kept.saturating_add(length) > limit {
+        let replaced = replaced_length(txn, bucket, key)?.min(stored);
+        let growth = Amount::of_bytes(length.saturating_sub(replaced));
+        if quota_use(row.quota, row.usage, 0).is_exceeded_by(growth) {
             return Err(Stop::Refused(Refusal::QuotaExceeded, whose.to_owned()));
         }
-        if row.open_upload_bytes > limit {
+        // If the usage is above the quota already, objects can still be replaced with ones that are not longer.
+        if row.open_upload_bytes > quota.max(stored) {
             let detail = format!(
                 "{whose}, which also limits the parts of its unfinished multipart uploads. Complete or abort some of these uploads"
             );

@@ -8,10 +8,12 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::limits;
+use cairn_model::quota::Amount;
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, CountUsage, PutQuota, Quota, Refusal, Reply, Usage,
 };
+use cairn_wire::rules::quota_use;
 
 use super::{
     Context, Stop, Transaction, buckets, changes, malformed, open_uploads, refuse, versions,
@@ -75,12 +77,12 @@ impl Delta {
         }
     }
 
-    /// Whether this difference, after which the counters are `usage`, is more than a quota allows. A
-    /// change that does not add anything is always allowed.
-    fn exceeds(self, quota: Quota, usage: Usage) -> bool {
-        let exceeds = |added: i64, now: u64, most: u64| added > 0 && most != 0 && now > most;
-        exceeds(self.bytes, usage.bytes, quota.bytes)
-            || exceeds(self.versions, usage.versions, quota.versions)
+    /// The part of the difference that adds to the counters.
+    fn growth(self) -> Amount {
+        Amount {
+            bytes: self.bytes.max(0).unsigned_abs(),
+            versions: self.versions.max(0).unsigned_abs(),
+        }
     }
 }
 
@@ -115,15 +117,12 @@ pub(super) fn record(
 }
 
 fn add(row: UsageRow, delta: Delta, whose: &str) -> Result<UsageRow, Stop> {
-    let usage = delta.applied_to(row.usage.unwrap_or_default());
-    let charged = Usage {
-        bytes: usage.bytes.saturating_add(row.leased_bytes),
-        ..usage
-    };
-    if !delta.is_unlimited && row.quota.is_some_and(|quota| delta.exceeds(quota, charged)) {
+    if !delta.is_unlimited
+        && quota_use(row.quota, row.usage, row.leased_bytes).is_exceeded_by(delta.growth())
+    {
         return Err(Stop::Refused(Refusal::QuotaExceeded, whose.to_owned()));
     }
-    let usage = Some(usage);
+    let usage = Some(delta.applied_to(row.usage.unwrap_or_default()));
     Ok(UsageRow { usage, ..row })
 }
 
@@ -188,13 +187,9 @@ pub(super) fn check_leased(
     allowance: u64,
 ) -> Result<(), Stop> {
     let row = of_account(txn, domain)?;
-    let quota = row.quota.unwrap_or_default().bytes;
-    let charged = row
-        .usage
-        .unwrap_or_default()
-        .bytes
-        .saturating_add(row.leased_bytes);
-    if quota != 0 && row.leased_bytes > before && charged.saturating_sub(allowance) > quota {
+    let growth = Amount::of_bytes(row.leased_bytes.saturating_sub(before));
+    let quota = quota_use(row.quota, row.usage, before).with_allowance(allowance);
+    if quota.is_exceeded_by(growth) {
         return Err(Stop::Refused(Refusal::QuotaExceeded, "account".to_owned()));
     }
     Ok(())

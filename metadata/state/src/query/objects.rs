@@ -106,6 +106,9 @@ pub(super) fn chunks_of(
 }
 
 fn object(key: Vec<u8>, mut row: ObjectRow, bytes: Option<Bytes>) -> Object {
+    let both = retentions(&row);
+    // A longer retention in governance mode hides it, and a caller can bypass that one.
+    let hidden_compliance = both.compliance.filter(|one| both.shown() != Some(*one));
     show_compliance(&mut row);
     let Content { place, body, .. } = row.content.unwrap_or_default();
     let place = match place {
@@ -126,6 +129,7 @@ fn object(key: Vec<u8>, mut row: ObjectRow, bytes: Option<Bytes>) -> Object {
         versioned: row.versioned,
         delete_marker: row.delete_marker,
         annotations: row.annotations,
+        compliance_until_ms: hidden_compliance.map_or(0, |one| one.until_ms),
         body,
     }
 }

@@ -1,8 +1,9 @@
 //! The retentions of a version, which several sites can have set.
 
 use crate::keyspace::object::ObjectRow;
-use cairn_sites::{MergedRetentions, Mode};
-use cairn_wire::metadata::{Retention, RetentionMode};
+use cairn_model::object_lock::{Retention, RetentionMode};
+use cairn_sites::MergedRetentions;
+use cairn_wire::metadata as wire;
 
 /// The retentions of a row.
 pub(crate) fn retentions(row: &ObjectRow) -> MergedRetentions {
@@ -12,23 +13,23 @@ pub(crate) fn retentions(row: &ObjectRow) -> MergedRetentions {
 }
 
 /// Converts the retention of a row.
-pub(crate) fn retention(stored: Retention) -> Option<cairn_sites::Retention> {
+pub(crate) fn retention(stored: wire::Retention) -> Option<Retention> {
     let mode = match stored.mode() {
-        RetentionMode::None => return None,
-        RetentionMode::Governance => Mode::Governance,
-        RetentionMode::Compliance => Mode::Compliance,
+        wire::RetentionMode::None => return None,
+        wire::RetentionMode::Governance => RetentionMode::Governance,
+        wire::RetentionMode::Compliance => RetentionMode::Compliance,
     };
     let until_ms = stored.until_ms;
-    Some(cairn_sites::Retention { mode, until_ms })
+    Some(Retention { mode, until_ms })
 }
 
 /// Converts a retention for a row.
-pub(crate) fn stored_retention(retention: cairn_sites::Retention) -> Retention {
+pub(crate) fn stored_retention(retention: Retention) -> wire::Retention {
     let mode = match retention.mode {
-        Mode::Governance => RetentionMode::Governance,
-        Mode::Compliance => RetentionMode::Compliance,
+        RetentionMode::Governance => wire::RetentionMode::Governance,
+        RetentionMode::Compliance => wire::RetentionMode::Compliance,
     };
-    Retention {
+    wire::Retention {
         mode: mode.into(),
         until_ms: retention.until_ms,
     }

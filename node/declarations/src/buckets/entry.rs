@@ -1,7 +1,8 @@
 //! The syntax of a declared bucket, which `--buckets`, the bootstrap file, `cairn admin apply` and the Helm chart share.
 
 use cairn_api::typed;
-use cairn_objects::lock::{DefaultRetention, Period, RetentionMode};
+use cairn_model::object_lock::RetentionMode;
+use cairn_objects::lock::{DefaultRetention, Period};
 use cairn_objects::settings::{BucketPolicy, Kind, Setting};
 use cairn_policy::{AnonymousLevel, Place, Policy};
 use cairn_service::buckets::{BucketDeclaration, DeclaredLock};

@@ -1,7 +1,8 @@
 //! What must hold in every history. The checks know only what clients have done, and use no rule of merging.
 
 use cairn_model::limits::SITE_CLOCK_AHEAD_MS_MAX;
-use cairn_sites::{Attribute, Bucket, Mode, Row as _, Stamp, Sum, Vector, Version};
+use cairn_model::object_lock::RetentionMode;
+use cairn_sites::{Attribute, Bucket, Row as _, Stamp, Sum, Vector, Version};
 
 use crate::clients::{Change, Effect, Fate};
 use crate::rows::{AnyRow, Etag, Name};
@@ -290,7 +291,7 @@ impl Past<'_> {
         let both = lock.retentions(None);
         self.newest_wins(&both.newest, &None, retention)?;
         let retentions = self.arrived(|_| true).filter_map(retention).flatten();
-        for asked in retentions.filter(|one| one.mode == Mode::Compliance) {
+        for asked in retentions.filter(|one| one.mode == RetentionMode::Compliance) {
             let holds = [both.compliance, both.shown()]
                 .iter()
                 .all(|one| one.is_some_and(|one| one.until_ms >= asked.until_ms));

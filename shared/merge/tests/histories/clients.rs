@@ -1,9 +1,8 @@
 //! What clients do at a site, and the record of it that the checks use.
 
 use cairn_model::RowVersion;
-use cairn_sites::{
-    Attribute, Bucket, Member, Mode, Record, Retention, Row as _, Stamp, Vector, Version,
-};
+use cairn_model::object_lock::{Retention, RetentionMode};
+use cairn_sites::{Attribute, Bucket, Member, Record, Row as _, Stamp, Vector, Version};
 
 use crate::random::Random;
 use crate::rows::{AnyRow, Etag, Name};
@@ -150,7 +149,8 @@ fn on_version(
     random: &mut Random,
 ) -> Option<Effect> {
     let binding = version.lock.retention_at(now_ms, None);
-    let binding = binding.filter(|one| one.mode == Mode::Compliance && now_ms < one.until_ms);
+    let binding =
+        binding.filter(|one| one.mode == RetentionMode::Compliance && now_ms < one.until_ms);
     match call {
         Call::Delete if binding.is_none() && !version.lock.has_legal_hold(false) => {
             version.delete(stamp);
@@ -171,7 +171,11 @@ fn on_version(
             Some(Effect::LegalHold(is_on))
         }
         Call::Retention => {
-            let mode = random.pick(&[None, Some(Mode::Governance), Some(Mode::Compliance)])?;
+            let mode = random.pick(&[
+                None,
+                Some(RetentionMode::Governance),
+                Some(RetentionMode::Compliance),
+            ])?;
             let until_ms = now_ms + 1 + random.below(2_000);
             let asked = mode.map(|mode| Retention { mode, until_ms });
             let extends = |old: Retention| mode == Some(old.mode) && until_ms >= old.until_ms;

@@ -1,6 +1,7 @@
 //! `GET` and `PUT` of `/bucket?object-lock`, `/bucket/key?retention` and `/bucket/key?legal-hold`
 
-use cairn_objects::lock::{DefaultRetention, ObjectLock, Period, Retention, RetentionMode};
+use cairn_model::object_lock::RetentionMode;
+use cairn_objects::lock::{DefaultRetention, ObjectLock, Period, Retention};
 use http::StatusCode;
 use serde::Deserialize;
 use serde::de::IgnoredAny;

@@ -1,7 +1,8 @@
 //! The lock of an object in headers, `x-amz-object-lock-*`. Requests and responses have the same ones.
 
+use cairn_model::object_lock::RetentionMode;
 use cairn_objects::ObjectLock;
-use cairn_objects::lock::{Retention, RetentionMode};
+use cairn_objects::lock::Retention;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::dates::Timestamp;

@@ -1,7 +1,8 @@
 use bytes::Bytes;
 use cairn_model::Sha256;
+use cairn_model::object_lock::RetentionMode;
 use cairn_objects::digest::{Digests, Expect};
-use cairn_objects::lock::{Retention, RetentionMode};
+use cairn_objects::lock::Retention;
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_world::PooledBuf;
 use serde_json::json;

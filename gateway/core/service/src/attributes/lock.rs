@@ -1,7 +1,8 @@
 //! Converts locks and retentions.
 
+use cairn_model::object_lock::{self, Protection, RetentionMode};
 use cairn_objects::Timestamp;
-use cairn_objects::lock::{DefaultRetention, ObjectLock, Period, Retention, RetentionMode};
+use cairn_objects::lock::{DefaultRetention, ObjectLock, Period, Retention};
 use cairn_wire::metadata as wire;
 
 fn mode_row(mode: RetentionMode) -> i32 {
@@ -49,6 +50,20 @@ pub(crate) fn lock(row: &wire::Attributes) -> ObjectLock {
     ObjectLock {
         retention,
         legal_hold: lock.legal_hold,
+    }
+}
+
+/// Returns what the state machine considers before it deletes a version.
+pub(crate) fn protection(version: &wire::Object) -> Protection {
+    let lock = version.attributes.as_ref().map(lock).unwrap_or_default();
+    let until_ms = version.compliance_until_ms;
+    Protection {
+        legal_hold: lock.legal_hold,
+        retention: lock.retention.map(|retention| object_lock::Retention {
+            mode: retention.mode,
+            until_ms: retention.until.millis(),
+        }),
+        site_compliance: (until_ms != 0).then_some(object_lock::Retention::compliance(until_ms)),
     }
 }
 

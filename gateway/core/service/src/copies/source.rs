@@ -171,7 +171,7 @@ impl Service {
         source: &Source<'_>,
         range: Range<u64>,
     ) -> Result<(), Failure> {
-        let failed = |error| Failure::Transfer(error.into());
+        let failed = |error| Failure::Transfer(S3Error::from(error));
         let check = ReadabilityCheck::begin(&self.path, session).await;
         let mut check = check.map_err(failed)?.knowing(&source.chunks);
         let domain = source.access.domain();

@@ -1,4 +1,4 @@
-use cairn_objects::lock::RetentionMode::{self, Compliance, Governance};
+use cairn_model::object_lock::RetentionMode::{self, Compliance, Governance};
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::{Timestamp, VersionId};
 use cairn_wire::metadata::Versioning;

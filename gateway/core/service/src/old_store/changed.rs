@@ -9,6 +9,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_model::object_lock::Protection;
 use cairn_objects::{ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
@@ -39,8 +40,9 @@ pub struct ImportedVersion {
     pub committed: Timestamp,
     /// The tags.
     pub tags: ObjectTags,
-    /// What protects it.
+    /// The lock that clients see.
     pub lock: ObjectLock,
+    pub protection: Protection,
     /// The identifier in the change log.
     row_version: Bytes,
 }
@@ -130,6 +132,7 @@ impl Service {
             committed: Timestamp::from_millis(row.modified_ms),
             tags: attributes::tags(attributes),
             lock: attributes::lock(attributes),
+            protection: attributes::protection(&row),
             row_version: row.version.clone(),
         }))
     }

@@ -4,6 +4,7 @@
 //! source's version IDs, and so has no such proof for one version of a key that still exists. Such a version is only reported.
 
 use cairn_job_runner::{Effect, ObjectChange, Tally};
+use cairn_model::object_lock::Governance;
 use cairn_remote::s3::{Ask, Listing, Store};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::conditions::DeleteConditions;
@@ -112,11 +113,10 @@ impl Comparison<'_> {
                 .imported_version(&self.access.for_store(), &name, own.id)
                 .await?
             {
-                is_locked |= version.lock.legal_hold
-                    || version
-                        .lock
-                        .retention
-                        .is_some_and(|retention| retention.until > self.now);
+                is_locked |= version
+                    .protection
+                    .check_removal(self.retention_clock, Governance::Enforced)
+                    .is_err();
                 imported.push(own);
             }
         }

@@ -6,6 +6,7 @@
 use cairn_boxed::boxed;
 use cairn_job_runner::Effect;
 use cairn_model::limits;
+use cairn_model::object_lock::RetentionClock;
 use cairn_objects::conditions::{DeleteConditions, EtagMatch, WriteConditions};
 use cairn_objects::{Code, S3Error};
 use cairn_service::access::{Intent, ListParameters};
@@ -90,13 +91,20 @@ enum Found {
     Nothing(Outcome),
 }
 
+/// What a pass needs to foresee the refusals of the state machine.
+#[derive(Clone, Copy)]
+struct Foresight<'a> {
+    clock: RetentionClock,
+    snapshots: &'a [wire::ListedBucketSnapshot],
+}
+
 impl Deletion<'_> {
-    /// Looks for the object of an item. `snapshots` are those of the bucket, if the pass has to foresee refusals.
+    /// Looks for the object of an item. `foresight` is set if the pass has to foresee refusals.
     async fn find(
         &self,
         batch: &Batch<'_>,
         item: &Item,
-        snapshots: &[wire::ListedBucketSnapshot],
+        foresight: Option<Foresight<'_>>,
     ) -> Result<Found, S3Error> {
         match (self.share, item.rank) {
             (Share::Older, Rank::Latest) | (Share::Newest, Rank::Other) => {
@@ -107,24 +115,25 @@ impl Deletion<'_> {
         let Some(row) = batch.old(item).await? else {
             return Ok(Found::Nothing(self.missing(batch, item).await?));
         };
+        let Some(mut foresight) = foresight else {
+            return Ok(Found::Object(conditions(item, &row), row.length));
+        };
         let is_newest = self.share == Share::Newest && item.rank == Rank::Latest;
-        if is_newest && self.hides_object(batch, item, snapshots).await? {
+        if is_newest && self.hides_object(batch, item, foresight).await? {
             // An object that cannot be deleted stays visible.
             if !row.delete_marker {
-                self.check(batch, item, &row, snapshots).await?;
+                self.check(batch, item, &row, foresight).await?;
             }
-            if row.delete_marker || !add_marker(batch, item, &row).await? {
+            if row.delete_marker || !add_marker(batch, item, &row, foresight.clock).await? {
                 return Ok(Found::Nothing(Outcome::of(Effect::Kept(HIDES), 0)));
             }
         }
         if batch.work.dry_run.is_some() {
             // No snapshot holds a marker below which nothing is left.
-            let snapshots = if is_newest && row.delete_marker {
-                &[]
-            } else {
-                snapshots
-            };
-            self.check(batch, item, &row, snapshots).await?;
+            if is_newest && row.delete_marker {
+                foresight.snapshots = &[];
+            }
+            self.check(batch, item, &row, foresight).await?;
             return Ok(Found::Nothing(Outcome::of(Effect::Deleted, row.length)));
         }
         Ok(Found::Object(conditions(item, &row), row.length))
@@ -136,7 +145,7 @@ impl Deletion<'_> {
         &self,
         batch: &Batch<'_>,
         item: &Item,
-        snapshots: &[wire::ListedBucketSnapshot],
+        foresight: Foresight<'_>,
     ) -> Result<bool, S3Error> {
         if batch.access.bucket().versioning() == Versioning::None {
             return Ok(false);
@@ -165,7 +174,7 @@ impl Deletion<'_> {
                     version: Some(older.version_id),
                     ..item.clone()
                 };
-                if self.check(batch, &older, &row, snapshots).await.is_ok() {
+                if self.check(batch, &older, &row, foresight).await.is_ok() {
                     continue;
                 }
             }
@@ -180,7 +189,7 @@ impl Deletion<'_> {
         batch: &Batch<'_>,
         item: &Item,
         row: &wire::Object,
-        snapshots: &[wire::ListedBucketSnapshot],
+        foresight: Foresight<'_>,
     ) -> Result<(), S3Error> {
         let id = item.version.map(|id| id.to_string());
         let object = DeleteObject {
@@ -192,7 +201,13 @@ impl Deletion<'_> {
         batch
             .work
             .service
-            .check_deletion(&batch.access, object, row, snapshots)
+            .check_deletion(
+                &batch.access,
+                object,
+                row,
+                foresight.clock,
+                foresight.snapshots,
+            )
             .await
     }
 
@@ -200,22 +215,25 @@ impl Deletion<'_> {
         self.job.bypass_governance && batch.access.bucket().object_lock
     }
 
-    /// Returns the snapshots of the bucket, if the pass has to foresee which versions they hold.
-    async fn snapshots(
+    /// Looks for the objects of all items.
+    async fn find_all(
         &self,
         batch: &Batch<'_>,
-    ) -> Result<Vec<wire::ListedBucketSnapshot>, S3Error> {
-        let bucket = batch.access.bucket();
-        let foresees = self.share == Share::Newest || batch.work.dry_run.is_some();
-        if bucket.snapshots == 0 || !foresees {
-            return Ok(Vec::new());
+        items: &[Item],
+    ) -> Result<Vec<Result<Found, S3Error>>, S3Error> {
+        let (service, bucket) = (batch.work.service, batch.access.bucket());
+        let mut snapshots = Vec::new();
+        let mut foresight = None;
+        if self.share == Share::Newest || batch.work.dry_run.is_some() {
+            if bucket.snapshots != 0 {
+                snapshots = service.bucket_snapshots(&bucket.name, "").await?.snapshots;
+            }
+            foresight = Some(Foresight {
+                clock: service.retention_clock(bucket).await?,
+                snapshots: &snapshots,
+            });
         }
-        Ok(batch
-            .work
-            .service
-            .bucket_snapshots(&bucket.name, "")
-            .await?
-            .snapshots)
+        Ok(join_all(items.iter().map(|item| self.find(batch, item, foresight))).await)
     }
 
     /// Decides about an item without an object, or with one that is newer than the job. A list that names
@@ -241,7 +259,12 @@ impl Deletion<'_> {
 }
 
 /// Hides the current object `row` and all older versions behind a delete marker. Returns whether that is possible.
-async fn add_marker(batch: &Batch<'_>, item: &Item, row: &wire::Object) -> Result<bool, S3Error> {
+async fn add_marker(
+    batch: &Batch<'_>,
+    item: &Item,
+    row: &wire::Object,
+    clock: RetentionClock,
+) -> Result<bool, S3Error> {
     // Otherwise the marker would replace the null version.
     if batch.access.bucket().versioning() != Versioning::Enabled {
         return Ok(false);
@@ -256,7 +279,7 @@ async fn add_marker(batch: &Batch<'_>, item: &Item, row: &wire::Object) -> Resul
     let added = match batch.work.dry_run {
         Some(_) => {
             service
-                .check_deletion(&batch.access, object, row, &[])
+                .check_deletion(&batch.access, object, row, clock, &[])
                 .await
         }
         None => service.delete_object(&batch.access, object).await.map(drop),
@@ -300,11 +323,10 @@ fn unchanged(row: &wire::Object) -> DeleteConditions {
 impl Operation for Deletion<'_> {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let service = batch.work.service;
-        let snapshots = match self.snapshots(batch).await {
-            Ok(snapshots) => snapshots,
+        let found = match self.find_all(batch, items).await {
+            Ok(found) => found,
             Err(error) => return vec![Outcome::Failed(error); items.len()],
         };
-        let found = join_all(items.iter().map(|item| self.find(batch, item, &snapshots))).await;
         let ids: Vec<_> = items
             .iter()
             .map(|item| item.version.map(|id| id.to_string()))

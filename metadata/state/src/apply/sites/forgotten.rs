@@ -5,8 +5,9 @@
 
 use crate::query::retention::retentions;
 use cairn_model::format_version::LEVEL_OF_ROUNDS;
+use cairn_model::object_lock::RetentionMode;
 use cairn_sites::settings::{ACL, LIFECYCLE, POLICY, SHARED_REPLICATION, stricter};
-use cairn_sites::{Head, Mode, PartedRow, Row as _, SiteVectors, Stamp, Vector};
+use cairn_sites::{Head, PartedRow, Row as _, SiteVectors, Stamp, Vector};
 use cairn_wire::metadata::{HeldRow, SharedVersion, Stamps};
 
 use super::account_row::SharedAccountRow;
@@ -114,7 +115,9 @@ impl Dropping<'_> {
         // No client can have deleted this version, so the sponsor has lost it.
         let both = retentions(&found.row);
         let mut all = both.newest.iter().chain(&both.compliance);
-        if all.any(|one| one.mode == Mode::Compliance && one.until_ms > self.context.now_ms) {
+        if all
+            .any(|one| one.mode == RetentionMode::Compliance && one.until_ms > self.context.now_ms)
+        {
             return Ok(());
         }
         let lifted = version_row::read(&found.row)?.lock.protections.meet(known);

@@ -1,5 +1,5 @@
+use cairn_model::object_lock::RetentionMode;
 use cairn_objects::ObjectLock;
-use cairn_objects::lock::RetentionMode;
 use cairn_objects::settings::Tag;
 use cairn_policy::{RequestedGrant, Unknown};
 

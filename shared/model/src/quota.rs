@@ -1,0 +1,100 @@
+//! Decides whether a write would exceed the quota of a bucket or an account.
+//!
+//! The state machine enforces this rule. Gateways and the command line use it to predict the state machine.
+
+/// The two quantities that a quota limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Amount {
+    pub bytes: u64,
+    /// Delete markers do not count.
+    pub versions: u64,
+}
+
+impl Amount {
+    /// Returns an amount without versions, such as that of chunks or parts.
+    pub fn of_bytes(bytes: u64) -> Self {
+        Self { bytes, versions: 0 }
+    }
+
+    /// Returns what a new version adds. `replaced` is the length of the version that it replaces.
+    pub fn of_version(length: u64, replaced: Option<u64>) -> Self {
+        Self {
+            bytes: length.saturating_sub(replaced.unwrap_or(0)),
+            versions: replaced.is_none().into(),
+        }
+    }
+}
+
+/// A quota, and what counts towards it before a write.
+#[derive(Clone, Copy, Debug)]
+pub struct QuotaUse {
+    /// A quantity of 0 is not limited.
+    pub quota: Amount,
+    pub stored: Amount,
+    /// The length of the chunks that belong to no object.
+    pub leased_bytes: u64,
+}
+
+impl QuotaUse {
+    /// Returns whether a write that adds `growth` exceeds the quota. A quantity that does not grow never does, so objects can
+    /// be replaced and deleted after a quota was lowered.
+    pub fn is_exceeded_by(self, growth: Amount) -> bool {
+        let exceeds = |used: u64, added: u64, limit: u64| {
+            added > 0 && limit != 0 && used.saturating_add(added) > limit
+        };
+        let used_bytes = self.stored.bytes.saturating_add(self.leased_bytes);
+        exceeds(used_bytes, growth.bytes, self.quota.bytes)
+            || exceeds(self.stored.versions, growth.versions, self.quota.versions)
+    }
+
+    /// Raises the quota by the length of a version that new chunks are going to replace.
+    pub fn with_allowance(mut self, bytes: u64) -> Self {
+        if self.quota.bytes != 0 {
+            self.quota.bytes = self.quota.bytes.saturating_add(bytes);
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn quota_use(bytes: u64, versions: u64) -> QuotaUse {
+        QuotaUse {
+            quota: Amount { bytes, versions },
+            stored: Amount {
+                bytes: 80,
+                versions: 3,
+            },
+            leased_bytes: 10,
+        }
+    }
+
+    #[test]
+    fn only_what_is_added_can_exceed_a_quota() {
+        for (quota, length, replaced, is_over) in [
+            ((100, 0), 10, None, false),
+            ((100, 0), 11, None, true),
+            ((100, 0), 11, Some(1), false),
+            ((50, 0), 20, Some(20), false),
+            ((50, 0), 21, Some(20), true),
+            ((0, 3), 1, None, true),
+            ((0, 3), 1, Some(1), false),
+            ((0, 4), 1, None, false),
+            ((0, 0), u64::MAX, None, false),
+        ] {
+            let growth = Amount::of_version(length, replaced);
+            let decided = quota_use(quota.0, quota.1).is_exceeded_by(growth);
+            assert_eq!(decided, is_over, "{quota:?} {length} {replaced:?}");
+        }
+    }
+
+    #[test]
+    fn an_allowance_raises_a_quota_and_creates_none() {
+        for (quota, length, is_over) in [(100, 15, false), (100, 16, true), (0, 16, false)] {
+            let raised = quota_use(quota, 0).with_allowance(5);
+            assert_eq!(raised.is_exceeded_by(Amount::of_bytes(length)), is_over);
+        }
+    }
+}
