@@ -1,9 +1,9 @@
 //! `POST /bucket/key?uploadId`
 
+use cairn_s3::api::Response;
 use cairn_s3::api::complete_multipart_upload::{
     CompleteMultipartUpload, CompleteMultipartUploadOutput, parse_parts,
 };
-use cairn_s3::api::{Response, lifecycle};
 use cairn_s3::{Code, S3Error, encryption};
 use cairn_service::uploads::CompleteUpload;
 
@@ -48,17 +48,12 @@ pub(super) async fn complete(call: &Call, document: &[u8]) -> Result<Response, S
     let service = call.service();
     let on_transfer = || call.data_moves.notify_one();
     let completed = service.complete_multipart_upload(call.access()?, complete, &on_transfer);
-    let completed = completed.await?;
+    let object = completed.await?;
     let output = CompleteMultipartUploadOutput {
         location: format!("{}://{}{}", call.scheme, call.head.host(), call.head.path()),
         bucket: call.bucket_name()?.as_str().to_owned(),
         key: call.key()?.as_str().to_owned(),
-        etag: completed.etag,
-        checksum: completed.checksum,
-        version_id: completed.version_id.map(|id| id.to_string()),
+        object,
     };
-    let mut response = output.into_response();
-    lifecycle::show_expiry(completed.expiry.as_deref(), response.headers_mut());
-    let shown = completed.encryption.as_ref();
-    Ok(encryption::described(response, shown))
+    Ok(output.into_response())
 }

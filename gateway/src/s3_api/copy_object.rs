@@ -1,7 +1,7 @@
 //! `PUT /bucket/key` with `x-amz-copy-source`
 
-use cairn_s3::api::copy_object::{CopyObject, CopyOutput};
-use cairn_s3::api::{Response, acl, lifecycle};
+use cairn_s3::api::copy_object::{CopyObject, render_object};
+use cairn_s3::api::{Response, acl};
 use cairn_s3::{S3Error, encryption};
 use cairn_service::access::{Directives, Intent, Writing};
 use cairn_service::copies::{self, CopyFrom};
@@ -48,23 +48,9 @@ pub(super) async fn copy(call: &Call) -> Result<Response, S3Error> {
         directives,
     };
     let on_transfer = || call.data_moves.notify_one();
-    let mut copied = call
+    let copied = call
         .service()
         .copy_object(call.access()?, copy, &on_transfer)
         .await?;
-    let (expiry, shown) = (copied.expiry.take(), copied.encryption.take());
-    let mut response = output(copied).into_object_response();
-    lifecycle::show_expiry(expiry.as_deref(), response.headers_mut());
-    Ok(encryption::described(response, shown.as_ref()))
-}
-
-/// Returns the output of a copy, which is the same for objects and parts.
-pub(super) fn output(copied: copies::CopyOutput) -> CopyOutput {
-    CopyOutput {
-        etag: copied.etag,
-        last_modified: copied.last_modified,
-        checksum: copied.checksum,
-        source_version_id: copied.source_version_id.map(|id| id.to_string()),
-        version_id: copied.version_id.map(|id| id.to_string()),
-    }
+    Ok(render_object(&copied))
 }

@@ -1,7 +1,7 @@
 //! `DELETE /bucket/key`
 
 use cairn_s3::api::Response;
-use cairn_s3::api::delete_object::{DeleteObject, DeleteObjectOutput};
+use cairn_s3::api::delete_object::{DeleteObject, render};
 use cairn_s3::api::object_lock::bypasses_governance;
 use cairn_s3::{S3Error, minio};
 use cairn_service::objects;
@@ -21,10 +21,5 @@ pub(super) async fn delete(call: &Call) -> Result<Response, S3Error> {
     if minio::is_forced(&call.head)? {
         service.check_forced_deletion(access, &[object]).await?;
     }
-    let deleted = service.delete_object(access, object).await?;
-    let output = DeleteObjectOutput {
-        delete_marker: deleted.is_delete_marker,
-        version_id: deleted.version_id.map(|id| id.to_string()),
-    };
-    Ok(output.into_response())
+    Ok(render(service.delete_object(access, object).await?))
 }

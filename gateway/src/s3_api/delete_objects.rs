@@ -2,13 +2,11 @@
 
 use cairn_requests::trail;
 use cairn_s3::api::Response;
-use cairn_s3::api::delete_objects::{
-    DeleteObjects, DeleteObjectsOutput, Deleted, Deletion, ObjectToDelete,
-};
+use cairn_s3::api::delete_objects::{DeleteObjects, DeleteObjectsOutput, Deletion, ObjectToDelete};
 use cairn_s3::api::object_lock::bypasses_governance;
 use cairn_s3::upload::Document;
 use cairn_s3::{Code, S3Error, minio};
-use cairn_service::objects::{DeleteObject, DeletedObject};
+use cairn_service::objects::DeleteObject;
 
 use crate::access_lines::Deletions;
 use crate::call::Call;
@@ -39,7 +37,7 @@ pub(super) async fn delete(call: &Call, document: Document) -> Result<Response, 
     let results = input.objects.into_iter().map(|object| Deletion {
         key: object.key,
         version_id: object.version_id,
-        outcome: object.checked.and_then(|_| next()).map(output_of),
+        outcome: object.checked.and_then(|_| next()),
     });
     let output = DeleteObjectsOutput {
         results: results.collect(),
@@ -51,14 +49,6 @@ pub(super) async fn delete(call: &Call, document: Document) -> Result<Response, 
         response.extensions_mut().insert(logged);
     }
     Ok(response)
-}
-
-fn output_of(deleted: DeletedObject) -> Deleted {
-    let marker = deleted.version_id.filter(|_| deleted.is_delete_marker);
-    Deleted {
-        delete_marker: deleted.is_delete_marker,
-        delete_marker_version_id: marker.map(|id| id.to_string()),
-    }
 }
 
 /// Returns the input of the object service. Returns `None` for an invalid key.

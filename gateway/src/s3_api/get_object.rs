@@ -2,12 +2,12 @@
 
 use axum::body::Body;
 use cairn_requests::ResponseBody;
-use cairn_s3::api::get_object::{GetObject, ObjectOutput};
-use cairn_s3::api::lifecycle;
+use cairn_s3::api::get_object::{GetObject, render_head};
 use cairn_s3::object_headers::Overrides;
+use cairn_s3::results::ObjectInfo;
 use cairn_s3::sigv4::is_unsigned;
 use cairn_s3::{Code, Head, S3Error, encryption};
-use cairn_service::objects::{Found, ObjectInfo, ReadObject};
+use cairn_service::objects::{Found, ReadObject};
 use cairn_service::replication::ReplicationStatus;
 use http::{HeaderValue, Response};
 
@@ -27,7 +27,7 @@ pub(super) async fn get(call: &Call, found: Found) -> Result<Response<Body>, S3E
     if found.is_elsewhere() {
         // Boxed, because reads rarely take this path and would all reserve the memory for it.
         let (info, body) = Box::pin(passed_on::read(call)).await?;
-        return Ok(output(info, shown).map(|()| body));
+        return Ok(output(info, &shown).map(|()| body));
     }
     let service = call.service();
     let status = service
@@ -37,7 +37,7 @@ pub(super) async fn get(call: &Call, found: Found) -> Result<Response<Body>, S3E
     let (info, body) = read.await?;
     let (limits, clock) = (&call.origin.user.limits, &call.gateway.clock);
     let body = ResponseBody::send(body, limits, clock);
-    Ok(with_status(output(info, shown), status).map(|()| body))
+    Ok(with_status(output(info, &shown), status).map(|()| body))
 }
 
 /// Adds the replication status of a version to a response.
@@ -102,27 +102,9 @@ fn wants_salt(head: &Head) -> Result<bool, S3Error> {
 }
 
 /// Renders the head of the response, with the status 200, 206 or 304.
-pub(crate) fn output(info: ObjectInfo, shown: Shown) -> Response<()> {
-    let output = ObjectOutput {
-        headers: *info.headers,
-        overrides: shown.overrides,
-        etag: info.etag,
-        last_modified: info.last_modified,
-        size: info.size,
-        span: info.span,
-        checksum: info.checksum.filter(|_| shown.checksum),
-        parts_count: info.parts_count,
-        version_id: info.version_id.map(|id| id.to_string()),
-    };
-    if info.not_modified {
-        return output.into_not_modified();
+pub(crate) fn output(mut info: ObjectInfo, shown: &Shown) -> Response<()> {
+    if !shown.checksum {
+        info.checksum = None;
     }
-    let mut response = output.into_head();
-    if let Some(salt) = info.digest_salt
-        && let Ok(salt) = HeaderValue::try_from(hex::encode(*salt))
-    {
-        response.headers_mut().insert("x-cairn-digest-salt", salt);
-    }
-    lifecycle::show_expiry(info.expiry.as_deref(), response.headers_mut());
-    encryption::described(response, info.encryption.as_deref())
+    render_head(&info, &shown.overrides)
 }

@@ -1,11 +1,9 @@
 //! `GET /bucket/key?attributes`
 
 use cairn_s3::api::Response;
-use cairn_s3::api::get_object_attributes::{
-    GetObjectAttributes, GetObjectAttributesOutput, PartAttributes, PartsPage,
-};
+use cairn_s3::api::get_object_attributes::GetObjectAttributes;
 use cairn_s3::{S3Error, encryption};
-use cairn_service::objects::{ObjectPart, ObjectParts, PartRange, ReadAttributes};
+use cairn_service::objects::{PartRange, ReadAttributes};
 
 use crate::call::Call;
 use crate::version;
@@ -26,28 +24,5 @@ pub(super) async fn get(call: &Call) -> Result<Response, S3Error> {
     };
     let service = call.service();
     let object = service.object_attributes(call.access()?, read).await?;
-    let output = GetObjectAttributesOutput {
-        last_modified: object.last_modified,
-        etag: object.etag,
-        checksum: object.checksum,
-        parts: object.parts.map(page),
-        storage_class: object.storage_class,
-        size: object.size,
-        version_id: object.version_id.map(|id| id.to_string()),
-        input,
-    };
-    Ok(output.into_response())
-}
-
-fn page(page: ObjectParts) -> PartsPage {
-    let part = |part: ObjectPart| PartAttributes {
-        number: part.number,
-        size: part.size,
-        checksum: part.checksum,
-    };
-    PartsPage {
-        total: page.total,
-        parts: page.parts.into_iter().map(part).collect(),
-        is_truncated: page.is_truncated,
-    }
+    Ok(input.render(&object))
 }

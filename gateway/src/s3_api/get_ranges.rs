@@ -47,7 +47,7 @@ pub(super) async fn get(
         .head_object(call.access()?, call.key()?, found, read.clone());
     let mut info = described.await?;
     let (total, is_known, _) = (info.size, info.not_modified, info.checksum.take());
-    let mut response = output(info, shown);
+    let mut response = output(info, &shown);
     if is_known {
         return Ok(response.map(|()| Body::empty()));
     }

@@ -14,7 +14,7 @@ pub(super) async fn head(call: &Call, found: Found) -> Result<Response, S3Error>
     if found.is_elsewhere() {
         // Boxed, because reads rarely take this path and would all reserve the memory for it.
         let (info, _) = Box::pin(passed_on::read(call)).await?;
-        return Ok(output(info, shown).map(|()| Bytes::new()));
+        return Ok(output(info, &shown).map(|()| Bytes::new()));
     }
     let service = call.service();
     let status = service
@@ -23,7 +23,7 @@ pub(super) async fn head(call: &Call, found: Found) -> Result<Response, S3Error>
     let to_check = found.row().filter(|_| data_check::is_wanted(call));
     let to_check = to_check.cloned().map(Box::new);
     let info = service.head_object(call.access()?, call.key()?, found, read);
-    let mut response = with_status(output(info.await?, shown), status).map(|()| Bytes::new());
+    let mut response = with_status(output(info.await?, &shown), status).map(|()| Bytes::new());
     if let Some(object) = to_check {
         data_check::of_object(call, &object, &mut response).await?;
     }

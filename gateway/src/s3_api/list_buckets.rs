@@ -3,9 +3,9 @@
 use cairn_identity::person::BucketList;
 use cairn_model::limits::LIST_BUCKETS_MAX;
 use cairn_s3::S3Error;
-use cairn_s3::api::list_buckets::{BucketEntry, ListBuckets, ListBucketsOutput};
+use cairn_s3::api::list_buckets::{ListBuckets, ListBucketsOutput};
 use cairn_s3::api::{ContinuationToken, Owner, Response};
-use cairn_service::buckets::{self, BucketPage, ListedBucket};
+use cairn_service::buckets::{self, BucketPage};
 
 use crate::call::Call;
 
@@ -50,17 +50,12 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         BucketList::Accessible => accessible(call, &list).await?,
     };
     cairn_bucket_snapshots::list_aliases(call.service(), &call.origin, &list, &mut page).await?;
-    let entry = |bucket: ListedBucket| BucketEntry {
-        name: bucket.name,
-        created: bucket.created,
-        region: bucket.region,
-    };
     let output = ListBucketsOutput {
         owner: Owner {
             id: user.id.clone(),
             display_name: user.display_name.clone(),
         },
-        buckets: page.buckets.into_iter().map(entry).collect(),
+        buckets: page.buckets,
         prefix: input.prefix,
         next: page.next.map(ContinuationToken::after),
     };

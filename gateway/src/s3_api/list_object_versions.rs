@@ -1,12 +1,10 @@
 //! `GET /bucket?versions`
 
-use cairn_identity::DisplayNames;
 use cairn_s3::S3Error;
+use cairn_s3::api::Response;
 use cairn_s3::api::list_object_versions::{
     ListObjectVersions, ListObjectVersionsOutput, VersionEntry,
 };
-use cairn_s3::api::{ListedDetails, Response};
-use cairn_service::listings::ListedVersion;
 
 use super::{data_check, listing};
 use crate::call::Call;
@@ -29,7 +27,11 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         bucket: call.bucket_name()?.as_str().to_owned(),
         versions: versions
             .into_iter()
-            .map(|version| entry(version, &accounts, details.next()))
+            .map(|version| VersionEntry {
+                version,
+                owner: accounts.get(version.object.owner),
+                details: details.next(),
+            })
             .collect(),
         common_prefixes: page.common_prefixes,
         next: page.next.map(|marker| {
@@ -43,27 +45,4 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         data_check::of_listing(call, &mut response).await?;
     }
     Ok(response)
-}
-
-fn entry<'a>(
-    version: ListedVersion<'a>,
-    accounts: &'a DisplayNames,
-    details: Option<&'a ListedDetails>,
-) -> VersionEntry<'a> {
-    let (version_id, is_latest) = (version.version_id.to_string(), version.is_latest);
-    if version.is_delete_marker {
-        VersionEntry::DeleteMarker {
-            key: version.object.key,
-            version_id,
-            is_latest,
-            last_modified: version.object.last_modified,
-            owner: accounts.get(version.object.owner),
-        }
-    } else {
-        VersionEntry::Version {
-            entry: listing::entry(version.object, accounts, details),
-            version_id,
-            is_latest,
-        }
-    }
 }

@@ -1,9 +1,9 @@
 //! `GET /bucket/key?uploadId`
 
 use cairn_s3::S3Error;
-use cairn_s3::api::list_parts::{ListParts, ListPartsOutput, PartEntry};
+use cairn_s3::api::list_parts::{ListParts, ListPartsOutput};
 use cairn_s3::api::{Response, lifecycle};
-use cairn_service::uploads::{self, ListedPart};
+use cairn_service::uploads::{self};
 
 use crate::call::Call;
 
@@ -26,7 +26,7 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         bucket: call.bucket_name()?.as_str().to_owned(),
         key: call.key()?.as_str().to_owned(),
         input,
-        parts: page.parts.into_iter().map(entry).collect(),
+        parts: page.parts,
         is_truncated: page.is_truncated,
         initiator: accounts.owner(&page.initiator),
         owner: accounts.owner(&page.owner),
@@ -36,14 +36,4 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
     let mut response = output.into_response();
     lifecycle::show_abortion(page.abortion.as_deref(), response.headers_mut());
     Ok(response)
-}
-
-fn entry(part: ListedPart) -> PartEntry {
-    PartEntry {
-        number: part.number,
-        last_modified: part.last_modified,
-        etag: part.etag,
-        size: part.size,
-        checksum: part.checksum,
-    }
 }

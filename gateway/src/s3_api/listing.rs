@@ -3,9 +3,10 @@
 use cairn_catalog::ListedName;
 use cairn_identity::DisplayNames;
 use cairn_s3::api::{Entry, ListRequest, ListedDetails};
+use cairn_s3::results::{ListedObject, ListedVersion};
 use cairn_s3::{S3Error, Timestamp};
 use cairn_service::access::ListParameters;
-use cairn_service::listings::{ListObjects, ListedObject, ListedObjects, ListedVersion};
+use cairn_service::listings::{ListObjects, ListedObjects};
 
 use crate::call::Call;
 
@@ -41,12 +42,7 @@ pub(super) fn entry<'a>(
     details: Option<&'a ListedDetails>,
 ) -> Entry<'a> {
     Entry {
-        key: object.key,
-        last_modified: object.last_modified,
-        etag: object.etag,
-        size: object.size,
-        checksum: object.checksum,
-        storage_class: object.storage_class,
+        object,
         owner: accounts.get(object.owner),
         details,
     }

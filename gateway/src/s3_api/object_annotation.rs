@@ -5,13 +5,13 @@ use cairn_model::limits::ANNOTATIONS_MAX;
 use cairn_requests::ResponseBody;
 use cairn_requests::body::Incoming;
 use cairn_s3::api::object_annotation::{
-    self, AnnotationEntry, AnnotationOutput, ListAnnotations, ListAnnotationsOutput, OneAnnotation,
+    self, ListAnnotations, ListAnnotationsOutput, OneAnnotation,
 };
 use cairn_s3::api::{ContinuationToken, Response};
 use cairn_s3::upload::Upload;
 use cairn_s3::{S3Error, encryption};
 use cairn_service::access::ListParameters;
-use cairn_service::annotations::{AnnotationInfo, AnnotationRange, ReadAnnotation};
+use cairn_service::annotations::{AnnotationRange, ReadAnnotation};
 
 use crate::call::Call;
 
@@ -23,13 +23,12 @@ pub(super) async fn put(call: &Call, body: Incoming) -> Result<Response, S3Error
     let body = call.object_body(body, upload);
     let stored = service.put_annotation(access, object, input.if_match.as_ref(), &input.name, body);
     let stored = stored.await?;
-    let version_id = stored.version_id.map(|id| id.to_string());
     let response = object_annotation::stored(
         call.key()?.as_str(),
         &input.name,
         &stored.etag,
         &stored.checksum,
-        version_id.as_deref(),
+        stored.version_id,
     );
     Ok(encryption::described(response, stored.encryption.as_ref()))
 }
@@ -40,8 +39,7 @@ pub(super) async fn delete(call: &Call) -> Result<Response, S3Error> {
     let (service, access) = (call.service(), call.access()?);
     let if_match = input.if_match.as_ref();
     let deleted = service.delete_annotation(access, object, if_match, &input.name);
-    let version_id = deleted.await?.map(|id| id.to_string());
-    Ok(object_annotation::removed(version_id.as_deref()))
+    Ok(object_annotation::removed(deleted.await?))
 }
 
 pub(super) async fn get(call: &Call) -> Result<http::Response<Body>, S3Error> {
@@ -49,17 +47,14 @@ pub(super) async fn get(call: &Call) -> Result<http::Response<Body>, S3Error> {
     let object = call.object(input.version_id.as_deref())?;
     let (service, access) = (call.service(), call.access()?);
     let read = service.get_annotation(access, object, &input.name).await?;
-    let ReadAnnotation { info, body, .. } = read;
+    let ReadAnnotation { mut info, body, .. } = read;
     let (limits, clock) = (&call.origin.user.limits, &call.gateway.clock);
     let body = ResponseBody::send(Some(body), limits, clock);
-    let output = AnnotationOutput {
-        etag: info.etag,
-        last_modified: info.last_modified,
-        size: info.size,
-        checksum: info.checksum.filter(|_| input.checksum_mode),
-        version_id: read.version_id.map(|id| id.to_string()),
-    };
-    let response = encryption::described(output.into_head(), read.encryption.as_ref());
+    if !input.checksum_mode {
+        info.checksum = None;
+    }
+    let head = object_annotation::render_head(&info, read.version_id);
+    let response = encryption::described(head, read.encryption.as_ref());
     Ok(response.map(|()| body))
 }
 
@@ -82,20 +77,10 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
     let output = ListAnnotationsOutput {
         bucket: call.bucket_name()?.as_str().to_owned(),
         key: call.key()?.as_str().to_owned(),
-        annotations: page.annotations.into_iter().map(entry).collect(),
+        annotations: page.annotations,
         is_truncated: page.is_truncated,
-        version_id: page.version_id.map(|id| id.to_string()),
+        version_id: page.version_id,
         input,
     };
     Ok(output.into_response())
-}
-
-fn entry(info: AnnotationInfo) -> AnnotationEntry {
-    AnnotationEntry {
-        name: info.name,
-        last_modified: info.last_modified,
-        etag: info.etag,
-        size: info.size,
-        algorithm: info.checksum.map(|shown| shown.checksum.algorithm()),
-    }
 }

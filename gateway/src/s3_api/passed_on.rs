@@ -5,8 +5,8 @@ use std::error::Error;
 use axum::body::Body;
 use bytes::Bytes;
 use cairn_remote::body::Incoming;
+use cairn_s3::results::ObjectInfo;
 use cairn_s3::{Code, S3Error};
-use cairn_service::objects::ObjectInfo;
 use futures_util::stream;
 
 use crate::call::Call;

@@ -167,10 +167,7 @@ async fn store(
         bucket_url: format!("{}://{}{}", call.scheme, call.head.host(), call.head.path()),
         bucket: call.bucket_name()?.as_str().to_owned(),
         key: call.key()?.as_str().to_owned(),
-        etag: written.etag,
-        checksum: Some(written.checksum),
-        version_id: written.version_id.map(|id| id.to_string()),
+        object: written,
     };
-    let response = encryption::described(output.into_response(form), written.encryption.as_ref());
-    Ok(response.map(Body::from))
+    Ok(output.into_response(form).map(Body::from))
 }

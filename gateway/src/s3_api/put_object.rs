@@ -2,8 +2,8 @@
 
 use axum::body::Body;
 use cairn_requests::body::Incoming;
-use cairn_s3::api::put_object::{PutObject, PutObjectOutput};
-use cairn_s3::api::{acl, lifecycle, object_lock};
+use cairn_s3::api::put_object::{PutObject, render};
+use cairn_s3::api::{acl, object_lock};
 use cairn_s3::upload::Upload;
 use cairn_s3::{S3Error, encryption};
 use cairn_service::access::Intent;
@@ -39,13 +39,5 @@ pub(super) async fn put(call: &Call, body: Incoming) -> Result<Response<Body>, S
         .service()
         .put_object(call.access()?, object, body)
         .await?;
-    let output = PutObjectOutput {
-        etag: written.etag,
-        checksum: Some(written.checksum),
-        version_id: written.version_id.map(|id| id.to_string()),
-    };
-    let mut response = output.into_response();
-    lifecycle::show_expiry(written.expiry.as_deref(), response.headers_mut());
-    let response = encryption::described(response, written.encryption.as_ref());
-    Ok(response.map(Body::from))
+    Ok(render(&written).map(Body::from))
 }

@@ -28,7 +28,7 @@ pub(super) async fn rename(call: &Call) -> Result<Response, S3Error> {
         .commit_operations(call.access()?, &operations, token.as_ref());
     let record = committed.await.map_err(|refused| refused.error)?;
     let outcome = record.outcomes.first().filter(|outcome| outcome.versioned);
-    let version_id = outcome.map(|outcome| VersionId::of_row(true, &outcome.version).to_string());
+    let version_id = outcome.map(|outcome| VersionId::of_row(true, &outcome.version));
     let replaced = record.outcomes.first().and_then(|outcome| outcome.replaced);
-    Ok(rename_object::response(version_id.as_deref(), replaced))
+    Ok(rename_object::response(version_id, replaced))
 }

@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use cairn_requests::body::Incoming;
-use cairn_s3::api::upload_part::{UploadPart, UploadPartOutput};
+use cairn_s3::api::upload_part::{UploadPart, render};
 use cairn_s3::upload::Upload;
 use cairn_s3::{S3Error, encryption};
 use http::Response;
@@ -20,11 +20,5 @@ pub(super) async fn upload(call: &Call, body: Incoming) -> Result<Response<Body>
     let customer_key = encryption::customer_key(&call.head)?;
     let customer_key = customer_key.as_ref();
     let written = service.upload_part(access, found, input.part_number, customer_key, body);
-    let written = written.await?;
-    let output = UploadPartOutput {
-        etag: written.etag,
-        checksum: written.checksum,
-    };
-    let response = encryption::described(output.into_response(), written.encryption.as_ref());
-    Ok(response.map(Body::from))
+    Ok(render(&written.await?).map(Body::from))
 }

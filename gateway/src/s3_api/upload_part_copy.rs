@@ -1,11 +1,11 @@
 //! `PUT /bucket/key?partNumber&uploadId` with `x-amz-copy-source`
 
 use cairn_s3::api::Response;
+use cairn_s3::api::copy_object::render_part;
 use cairn_s3::api::upload_part_copy::UploadPartCopy;
 use cairn_s3::{S3Error, encryption};
 use cairn_service::copies::{CopyFrom, CopyPart};
 
-use super::copy_object::output;
 use crate::call::Call;
 
 pub(super) async fn copy(call: &Call) -> Result<Response, S3Error> {
@@ -30,7 +30,5 @@ pub(super) async fn copy(call: &Call) -> Result<Response, S3Error> {
         .service()
         .upload_part_copy(call.access()?, copy, &on_transfer)
         .await?;
-    let shown = copied.encryption.clone();
-    let response = output(copied).into_part_response();
-    Ok(encryption::described(response, shown.as_ref()))
+    Ok(render_part(&copied))
 }

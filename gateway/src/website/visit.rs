@@ -119,7 +119,7 @@ impl<'a> Visit<'a> {
         }
         let (limits, clock) = (&self.origin.user.limits, &self.gateway.clock);
         let body = ResponseBody::send(body, limits, clock);
-        Ok(output(info, Shown::default()).map(|()| body))
+        Ok(output(info, &Shown::default()).map(|()| body))
     }
 
     /// Redirects a request for `folder` to `folder/`, if that has an index document that everyone may read.

@@ -15,6 +15,7 @@
 //!   encryption         how a client asks for the encryption of an object, and what responses tell
 //!   digest             checksums, and Verified: the proof that a body matches its declared digests
 //!   error              S3Error and Code, the errors of every protocol
+//!   results            what the operations on objects return
 //!   secret             SecretKey
 //!   settings           the settings of buckets: CORS rules, tags and others
 //!   lifecycle          what the lifecycle rules of a bucket do to an object
@@ -35,6 +36,7 @@ pub mod object_headers;
 pub mod owner;
 pub mod parts;
 pub mod range;
+pub mod results;
 pub mod secret;
 pub mod settings;
 pub mod storage_class;

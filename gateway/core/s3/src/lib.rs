@@ -54,7 +54,7 @@ pub mod website;
 pub mod xml;
 
 pub use cairn_objects::{
-    AnnotationName, ObjectLock, ObjectTags, Timestamp, VersionId, dates, range, settings,
+    AnnotationName, ObjectLock, ObjectTags, Timestamp, VersionId, dates, range, results, settings,
 };
 pub use error::{Code, S3Error};
 pub use head::Head;

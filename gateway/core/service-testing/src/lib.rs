@@ -14,6 +14,7 @@ use cairn_identity::Origin;
 use cairn_model::Coding;
 use cairn_objects::conditions::DeleteConditions;
 use cairn_objects::digest::EtagKind;
+use cairn_objects::results::PutOutput;
 use cairn_objects::settings::ImportSource;
 use cairn_objects::{AnnotationName, BucketName, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_rpc::MetadataService;
@@ -27,7 +28,7 @@ use cairn_service::access::{BucketAction, BucketRequest};
 use cairn_service::acls::ObjectRequest;
 use cairn_service::buckets::CreateBucket;
 use cairn_service::listings::ListObjects;
-use cairn_service::objects::{DeleteObject, FoundFor, PutOutput, ReadObject, Version};
+use cairn_service::objects::{DeleteObject, FoundFor, ReadObject, Version};
 use cairn_service::old_store::{Fetched, OldPage, OldStore};
 use cairn_service::{BucketPermit, Parts, Service};
 

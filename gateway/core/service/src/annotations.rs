@@ -14,6 +14,7 @@ use cairn_model::limits;
 use cairn_objects::conditions::EtagMatch;
 use cairn_objects::digest::{Algorithm, ObjectChecksum, Verified};
 use cairn_objects::encryption::ShownEncryption;
+use cairn_objects::results::AnnotationInfo;
 use cairn_objects::{AnnotationName, Code, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -53,21 +54,6 @@ pub struct ReadAnnotation {
     pub encryption: Option<ShownEncryption>,
     /// The text.
     pub body: ReadBody,
-}
-
-/// The description of an annotation.
-#[derive(Clone, Debug)]
-pub struct AnnotationInfo {
-    /// The name.
-    pub name: String,
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The time at which it was written.
-    pub last_modified: Timestamp,
-    /// The length in bytes.
-    pub size: u64,
-    /// The stored checksum.
-    pub checksum: Option<ObjectChecksum>,
 }
 
 /// A page of the annotations of a version.

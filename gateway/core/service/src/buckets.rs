@@ -16,7 +16,7 @@ mod versioning;
 pub use create::{CreateBucket, plain_bucket};
 pub use declaration::{BucketDeclaration, DeclaredLock};
 pub use inheritance::SourceBucket;
-pub use list::{BucketPage, ListBuckets, ListedBucket};
+pub use list::{BucketPage, ListBuckets};
 pub use restore::{
     EditMetadata, RestoreBucket, RestoreCursor, RestorePoint, Restored, RestoredPage,
 };

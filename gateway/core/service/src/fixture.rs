@@ -7,6 +7,7 @@ use cairn_fakes::keyspace::cluster::CountersKey;
 use cairn_fakes::{FakeMetadata, HandClock};
 use cairn_identity::Origin;
 use cairn_objects::object_headers::ObjectHeaders;
+use cairn_objects::results::{DeletedObject, PutOutput};
 use cairn_objects::settings::{BucketPolicy, Setting};
 use cairn_objects::{BucketName, Code, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata::Versioning;
@@ -16,9 +17,7 @@ use serde_json::{Value, json};
 use crate::access::{BucketAction, BucketRequest, Entry, ListParameters};
 use crate::buckets::CreateBucket;
 use crate::listings::ListObjects;
-use crate::objects::{
-    DeleteObject, DeletedObject, FoundFor, PutObject, PutOutput, ReadObject, Version, plain,
-};
+use crate::objects::{DeleteObject, FoundFor, PutObject, ReadObject, Version, plain};
 use crate::testing::{self, TestGateway};
 pub(crate) use crate::testing::{key, plain_bucket};
 use crate::{BucketAccess, BucketPermit, Service};

@@ -5,11 +5,12 @@ mod versions;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_objects::digest::{Algorithm, ChecksumType};
+use cairn_objects::digest::Algorithm;
+use cairn_objects::results::ListedObject;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
-pub use versions::{ListedVersion, ListedVersions, VersionMarker, VersionPage, is_imported};
+pub use versions::{ListedVersions, VersionMarker, VersionPage, is_imported};
 
 use crate::access::{Intent, ListParameters, Listed, Purpose};
 use crate::{BucketAccess, Service, attributes, storage_classes};
@@ -58,25 +59,6 @@ pub struct ObjectPage {
 pub struct ListedObjects {
     answer: wire::ListAnswer,
     bucket_owner: String,
-}
-
-/// An object in a listing. Its texts are borrowed from the page.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ListedObject<'a> {
-    /// The key.
-    pub key: &'a str,
-    /// The time at which the object was written.
-    pub last_modified: Timestamp,
-    /// The ETag, without quotes.
-    pub etag: &'a str,
-    /// The length in bytes.
-    pub size: u64,
-    /// The algorithm and type of the stored checksum.
-    pub checksum: Option<(Algorithm, ChecksumType)>,
-    /// The storage class.
-    pub storage_class: &'a str,
-    /// The ID of the account that owns the object.
-    pub owner: &'a str,
 }
 
 impl ListedObjects {

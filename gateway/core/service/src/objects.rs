@@ -10,13 +10,13 @@ mod placement;
 mod put;
 mod text;
 
-pub use attributes::{ObjectAttributes, ObjectPart, ObjectParts, PartRange, ReadAttributes};
-pub use delete::{DeleteObject, DeletedObject};
+pub use attributes::{PartRange, ReadAttributes};
+pub use delete::DeleteObject;
 pub(crate) use find::written_id;
 pub use find::{Found, FoundFor, Version, check_time, shown_id, to_bytes, to_row_version};
-pub use get::{ObjectInfo, ReadObject};
-pub(crate) use put::StoredObject;
-pub use put::{PutObject, PutOutput};
+pub use get::ReadObject;
+pub use put::PutObject;
+pub(crate) use put::{StoredObject, row_attributes};
 pub use text::plain;
 
 #[cfg(test)]

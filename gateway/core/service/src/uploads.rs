@@ -19,13 +19,12 @@ mod part;
 mod selection;
 mod site;
 
-pub use complete::{CompleteUpload, CompletedUpload};
+pub use complete::CompleteUpload;
 pub use create::{CreateUpload, CreatedUpload};
 pub use find::Upload;
-pub use get_part::{PartInfo, ReadPart};
+pub use get_part::ReadPart;
 pub(crate) use get_part::{Stored, as_object};
 pub(crate) use id::to_text as id_text;
 pub use imported::ImportedUpload;
 pub use list::{ListUploads, ListedUpload, UploadMarker, UploadPage};
-pub use list_parts::{ListParts, ListedPart, PartPage};
-pub use part::PartOutput;
+pub use list_parts::{ListParts, PartPage};

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use cairn_digest::Sha256;
 use cairn_fakes::keyspace::cluster::CountersKey;
+use cairn_objects::results::ListedObject;
 use cairn_objects::settings::{BucketPolicy, Setting, Tag};
 use cairn_objects::{Code, ObjectTags, S3Error, Timestamp};
 use cairn_s3::{Query, uri};
 use cairn_service::access::ListParameters;
-use cairn_service::listings::{ListObjects, ListedObject};
+use cairn_service::listings::ListObjects;
 use cairn_service::objects::plain;
 use cairn_service_testing::{TestGateway, key};
 use cairn_world::sim::SeededRng;

@@ -15,8 +15,8 @@
 //! Times only identify versions. Which of two stores wrote later decides nothing, because their clocks differ.
 
 use cairn_s3::client::StoredVersion;
+use cairn_s3::results::ListedVersion;
 use cairn_s3::{Timestamp, VersionId};
-use cairn_service::listings::ListedVersion;
 
 use super::plan::md5;
 

@@ -6,13 +6,15 @@ use serde::Deserialize;
 
 use super::Response;
 use super::create_multipart_upload::checksum_type;
-use super::reply;
 use super::upload_part::upload_id;
+use super::{lifecycle, reply};
 use crate::conditions::WriteConditions;
 use crate::decimal::decimal;
-use crate::digest::{Algorithm, Checksum, ChecksumType, ObjectChecksum};
+use crate::digest::{Algorithm, Checksum, ChecksumType};
+use crate::encryption;
 use crate::error::{Code, S3Error};
 use crate::head::{FromHead, Head};
+use crate::results::CompletedUpload;
 use crate::xml::{read, write};
 
 /// Input of `CompleteMultipartUpload`.
@@ -194,12 +196,7 @@ pub struct CompleteMultipartUploadOutput {
     pub bucket: String,
     /// The key.
     pub key: String,
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The checksum of the object.
-    pub checksum: Option<ObjectChecksum>,
-    /// The version ID, in a bucket with versions.
-    pub version_id: Option<String>,
+    pub object: CompletedUpload,
 }
 
 impl CompleteMultipartUploadOutput {
@@ -210,13 +207,14 @@ impl CompleteMultipartUploadOutput {
             xml.text("Location", &self.location);
             xml.text("Bucket", &self.bucket);
             xml.text("Key", &self.key);
-            xml.quoted("ETag", &self.etag);
-            if let Some(checksum) = &self.checksum {
+            xml.quoted("ETag", &self.object.etag);
+            if let Some(checksum) = &self.object.checksum {
                 xml.text(checksum.checksum.algorithm().element(), &checksum.to_text());
                 xml.text("ChecksumType", checksum.kind.name());
             }
         }));
-        reply::set_version(response.headers_mut(), self.version_id.as_deref());
-        response
+        reply::set_version(response.headers_mut(), self.object.version_id);
+        lifecycle::show_expiry(self.object.expiry.as_deref(), response.headers_mut());
+        encryption::described(response, self.object.encryption.as_ref())
     }
 }

@@ -4,15 +4,15 @@ use cairn_objects::{ObjectLock, ObjectTags};
 
 use super::Response;
 use super::create_multipart_upload::checksum_algorithm;
-use super::reply;
+use super::{lifecycle, reply};
 use crate::conditions::{self, ReadConditions, WriteConditions};
 use crate::copy_source::CopySource;
-use crate::dates::Timestamp;
-use crate::digest::{Algorithm, ObjectChecksum};
+use crate::digest::Algorithm;
 use crate::encryption;
 use crate::error::{Code, S3Error};
 use crate::head::{FromHead, Head};
 use crate::object_headers::{self, ObjectHeaders};
+use crate::results::CopyOutput;
 use crate::target::{BucketName, ObjectKey};
 use crate::xml::write::{self, Writer};
 
@@ -159,56 +159,42 @@ fn copies_annotations(head: &Head) -> Result<bool, S3Error> {
     }
 }
 
-/// Output of `CopyObject` and `UploadPartCopy`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CopyOutput {
-    /// The ETag of the copy, without quotes.
-    pub etag: String,
-    /// The time at which the copy was written.
-    pub last_modified: Timestamp,
-    /// The checksum of the copy. The checksum of a part always covers the whole part.
-    pub checksum: Option<ObjectChecksum>,
-    /// The version that was copied, in a bucket with versions.
-    pub source_version_id: Option<String>,
-    /// The version that was created, in a bucket with versions.
-    pub version_id: Option<String>,
+/// Renders the response to `CopyObject`.
+pub fn render_object(copy: &CopyOutput) -> Response {
+    let document = write::document("CopyObjectResult", |xml| {
+        write_copy(copy, xml);
+        if let Some(checksum) = &copy.checksum {
+            xml.text("ChecksumType", checksum.kind.name());
+        }
+    });
+    respond(copy, document)
 }
 
-impl CopyOutput {
-    /// Renders the response to `CopyObject`.
-    #[must_use]
-    pub fn into_object_response(self) -> Response {
-        let document = write::document("CopyObjectResult", |xml| {
-            self.write(xml);
-            if let Some(checksum) = &self.checksum {
-                xml.text("ChecksumType", checksum.kind.name());
-            }
-        });
-        self.respond(document)
-    }
+/// Renders the response to `UploadPartCopy`.
+pub fn render_part(copy: &CopyOutput) -> Response {
+    let document = write::document("CopyPartResult", |xml| write_copy(copy, xml));
+    respond(copy, document)
+}
 
-    /// Renders the response to `UploadPartCopy`.
-    #[must_use]
-    pub fn into_part_response(self) -> Response {
-        let document = write::document("CopyPartResult", |xml| self.write(xml));
-        self.respond(document)
+fn write_copy(copy: &CopyOutput, xml: &mut Writer) {
+    xml.date("LastModified", copy.last_modified);
+    xml.quoted("ETag", &copy.etag);
+    if let Some(checksum) = &copy.checksum {
+        xml.text(checksum.checksum.algorithm().element(), &checksum.to_text());
     }
+}
 
-    fn write(&self, xml: &mut Writer) {
-        xml.date("LastModified", self.last_modified);
-        xml.quoted("ETag", &self.etag);
-        if let Some(checksum) = &self.checksum {
-            xml.text(checksum.checksum.algorithm().element(), &checksum.to_text());
-        }
+fn respond(copy: &CopyOutput, document: bytes::Bytes) -> Response {
+    let mut response = reply::xml(document);
+    let headers = response.headers_mut();
+    if let Some(version) = copy.source_version_id {
+        reply::set(
+            headers,
+            "x-amz-copy-source-version-id",
+            &version.to_string(),
+        );
     }
-
-    fn respond(&self, document: bytes::Bytes) -> Response {
-        let mut response = reply::xml(document);
-        let headers = response.headers_mut();
-        if let Some(version) = &self.source_version_id {
-            reply::set(headers, "x-amz-copy-source-version-id", version);
-        }
-        reply::set_version(headers, self.version_id.as_deref());
-        response
-    }
+    reply::set_version(headers, copy.version_id);
+    lifecycle::show_expiry(copy.expiry.as_deref(), headers);
+    encryption::described(response, copy.encryption.as_ref())
 }

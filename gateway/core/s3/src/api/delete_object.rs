@@ -8,6 +8,7 @@ use crate::conditions::DeleteConditions;
 use crate::error::S3Error;
 use crate::head::{FromHead, Head};
 use crate::query;
+use crate::results::DeletedObject;
 
 /// Input of `DeleteObject`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,25 +33,13 @@ impl DeleteObject {
     }
 }
 
-/// Output of `DeleteObject`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DeleteObjectOutput {
-    /// Whether a delete marker was created or deleted.
-    pub delete_marker: bool,
-    /// The version that was deleted or created.
-    pub version_id: Option<String>,
-}
-
-impl DeleteObjectOutput {
-    /// Renders the response.
-    #[must_use]
-    pub fn into_response(self) -> Response {
-        let mut response = reply::empty(StatusCode::NO_CONTENT);
-        let headers = response.headers_mut();
-        if self.delete_marker {
-            reply::set(headers, "x-amz-delete-marker", "true");
-        }
-        reply::set_version(headers, self.version_id.as_deref());
-        response
+/// Renders the response.
+pub fn render(deleted: DeletedObject) -> Response {
+    let mut response = reply::empty(StatusCode::NO_CONTENT);
+    let headers = response.headers_mut();
+    if deleted.is_delete_marker {
+        reply::set(headers, "x-amz-delete-marker", "true");
     }
+    reply::set_version(headers, deleted.version_id);
+    response
 }

@@ -6,6 +6,7 @@ use super::Response;
 use super::reply;
 use crate::conditions::{self, DeleteConditions, EtagMatch, WriteConditions};
 use crate::error::{Code, S3Error};
+use crate::results::DeletedObject;
 use crate::target::ObjectKey;
 use crate::upload::Document;
 use crate::xml::{read, write};
@@ -141,17 +142,8 @@ pub struct Deletion {
     pub key: String,
     /// The version that the client named.
     pub version_id: Option<String>,
-    /// The outcome of the deletion.
-    pub outcome: Result<Deleted, S3Error>,
-}
-
-/// A successful deletion. Deleting a key that does not exist succeeds too.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Deleted {
-    /// Whether a delete marker was created or deleted.
-    pub delete_marker: bool,
-    /// The version of that delete marker.
-    pub delete_marker_version_id: Option<String>,
+    /// Deleting a key that does not exist succeeds too.
+    pub outcome: Result<DeletedObject, S3Error>,
 }
 
 /// Output of `DeleteObjects`.
@@ -174,11 +166,11 @@ impl DeleteObjectsOutput {
                     Ok(deleted) => xml.nest("Deleted", |xml| {
                         xml.text("Key", &result.key);
                         xml.optional("VersionId", result.version_id.as_deref());
-                        if deleted.delete_marker {
+                        if deleted.is_delete_marker {
                             xml.flag("DeleteMarker", true);
+                            let marker = deleted.version_id.map(|id| id.to_string());
+                            xml.optional("DeleteMarkerVersionId", marker.as_deref());
                         }
-                        let marker = deleted.delete_marker_version_id.as_deref();
-                        xml.optional("DeleteMarkerVersionId", marker);
                     }),
                     Err(error) => xml.nest("Error", |xml| {
                         xml.text("Key", &result.key);

@@ -5,15 +5,15 @@ use http::header::{
 };
 use http::{Response, StatusCode};
 
-use super::reply;
 use super::upload_part::part_number;
+use super::{lifecycle, reply};
 use crate::conditions::{IfRange, ReadConditions};
-use crate::dates::Timestamp;
-use crate::digest::ObjectChecksum;
+use crate::encryption;
 use crate::error::{Code, S3Error};
 use crate::head::{FromHead, Head};
-use crate::object_headers::{self, ObjectHeaders, Overrides};
+use crate::object_headers::{self, Overrides};
 use crate::range::{ByteRange, Span};
+use crate::results::ObjectInfo;
 
 /// Input of `GetObject` and `HeadObject`, without the version. The gateway needs that before, to find the
 /// object.
@@ -64,73 +64,44 @@ pub(super) fn checksum_mode(head: &Head) -> Result<bool, S3Error> {
     Ok(mode.is_some_and(|mode| mode.eq_ignore_ascii_case("ENABLED")))
 }
 
-/// Everything that a response contains about an object, except its bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ObjectOutput {
-    /// The stored headers.
-    pub headers: ObjectHeaders,
-    /// The response headers that replace the stored ones.
-    pub overrides: Overrides,
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The time at which the object was written.
-    pub last_modified: Timestamp,
-    /// The length of the whole object.
-    pub size: u64,
-    /// The range that is sent. With a range, the status is 206.
-    pub span: Option<Span>,
-    /// The checksum, if the response includes it.
-    pub checksum: Option<ObjectChecksum>,
-    /// The number of parts, if a part of a multipart object was requested.
-    pub parts_count: Option<u32>,
-    /// The version ID, in a bucket with versions.
-    pub version_id: Option<String>,
+/// Renders the status, 200, 206 or 304, and all headers. `overrides` replace the stored headers. The caller adds the body.
+pub fn render_head(object: &ObjectInfo, overrides: &Overrides) -> Response<()> {
+    let mut response = Response::new(());
+    if object.not_modified {
+        *response.status_mut() = StatusCode::NOT_MODIFIED;
+        write_validators(object, response.headers_mut());
+        return response;
+    }
+    if object.span.is_some() {
+        *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+    }
+    let headers = response.headers_mut();
+    headers.reserve(reply::OBJECT_HEADERS);
+    object_headers::write(&object.headers, overrides, headers);
+    write_validators(object, headers);
+    headers.insert(ACCEPT_RANGES, const { HeaderValue::from_static("bytes") });
+    let length = object.span.map_or(object.size, Span::length);
+    headers.insert(CONTENT_LENGTH, HeaderValue::from(length));
+    if let Some(checksum) = &object.checksum {
+        reply::set_checksum(headers, checksum);
+    }
+    if let Some(count) = object.parts_count {
+        reply::set(headers, "x-amz-mp-parts-count", &count.to_string());
+    }
+    if let Some(span) = object.span {
+        reply::set(headers, CONTENT_RANGE.as_str(), &span.content_range());
+    }
+    if let Some(salt) = &object.digest_salt {
+        reply::set(headers, "x-cairn-digest-salt", &hex::encode(**salt));
+    }
+    lifecycle::show_expiry(object.expiry.as_deref(), headers);
+    encryption::described(response, object.encryption.as_deref())
 }
 
-impl ObjectOutput {
-    /// Returns the length of the body.
-    #[must_use]
-    pub fn content_length(&self) -> u64 {
-        self.span.map_or(self.size, Span::length)
+fn write_validators(object: &ObjectInfo, headers: &mut HeaderMap) {
+    reply::set_etag(headers, &object.etag);
+    if let Ok(date) = HeaderValue::from_bytes(&object.last_modified.http_date_bytes()) {
+        headers.insert(LAST_MODIFIED, date);
     }
-
-    /// Renders the status, 200 or 206, and all headers. The caller adds the body.
-    #[must_use]
-    pub fn into_head(self) -> Response<()> {
-        let mut response = Response::new(());
-        let headers = response.headers_mut();
-        headers.reserve(reply::OBJECT_HEADERS);
-        object_headers::write(&self.headers, &self.overrides, headers);
-        self.write_validators(headers);
-        headers.insert(ACCEPT_RANGES, const { HeaderValue::from_static("bytes") });
-        headers.insert(CONTENT_LENGTH, HeaderValue::from(self.content_length()));
-        if let Some(checksum) = &self.checksum {
-            reply::set_checksum(headers, checksum);
-        }
-        if let Some(count) = self.parts_count {
-            reply::set(headers, "x-amz-mp-parts-count", &count.to_string());
-        }
-        if let Some(span) = self.span {
-            reply::set(headers, CONTENT_RANGE.as_str(), &span.content_range());
-            *response.status_mut() = StatusCode::PARTIAL_CONTENT;
-        }
-        response
-    }
-
-    /// Renders a response with the status 304, which has only the validators.
-    #[must_use]
-    pub fn into_not_modified(self) -> Response<()> {
-        let mut response = Response::new(());
-        *response.status_mut() = StatusCode::NOT_MODIFIED;
-        self.write_validators(response.headers_mut());
-        response
-    }
-
-    fn write_validators(&self, headers: &mut HeaderMap) {
-        reply::set_etag(headers, &self.etag);
-        if let Ok(date) = HeaderValue::from_bytes(&self.last_modified.http_date_bytes()) {
-            headers.insert(LAST_MODIFIED, date);
-        }
-        reply::set_version(headers, self.version_id.as_deref());
-    }
+    reply::set_version(headers, object.version_id);
 }

@@ -5,11 +5,10 @@ use http::header::LAST_MODIFIED;
 
 use super::Response;
 use super::reply;
-use crate::dates::Timestamp;
 use crate::decimal::decimal;
-use crate::digest::{Checksum, ObjectChecksum};
 use crate::error::{Code, S3Error};
 use crate::head::Head;
+use crate::results::{ObjectAttributes, ObjectParts};
 use crate::xml::write::{self, Writer};
 
 const ATTRIBUTES: &str = "x-amz-object-attributes";
@@ -55,6 +54,63 @@ impl GetObjectAttributes {
                 .min(LIST_KEYS_MAX),
         })
     }
+
+    /// Renders the requested attributes of an object.
+    pub fn render(&self, object: &ObjectAttributes) -> Response {
+        let wanted = self.wanted;
+        let mut response = reply::xml(write::document("GetObjectAttributesResponse", |xml| {
+            if wanted.etag {
+                // Unlike other operations, this one sends it without quotes.
+                xml.text("ETag", &object.etag);
+            }
+            if let Some(checksum) = object.checksum.as_ref().filter(|_| wanted.checksum) {
+                xml.nest("Checksum", |xml| {
+                    // This operation sends a composite checksum without the number of parts.
+                    let value = checksum.checksum.to_base64();
+                    xml.text(checksum.checksum.algorithm().element(), &value);
+                    xml.text("ChecksumType", checksum.kind.name());
+                });
+            }
+            if let Some(page) = object.parts.as_ref().filter(|_| wanted.parts) {
+                self.write_parts(page, xml);
+            }
+            if wanted.storage_class {
+                xml.text("StorageClass", &object.storage_class);
+            }
+            if wanted.size {
+                xml.number("ObjectSize", object.size);
+            }
+        }));
+        let headers = response.headers_mut();
+        reply::set(
+            headers,
+            LAST_MODIFIED.as_str(),
+            &object.last_modified.to_http_date(),
+        );
+        reply::set_version(headers, object.version_id);
+        response
+    }
+
+    fn write_parts(&self, page: &ObjectParts, xml: &mut Writer) {
+        xml.nest("ObjectParts", |xml| {
+            xml.number("PartsCount", u64::from(page.total));
+            xml.number("PartNumberMarker", u64::from(self.part_number_marker));
+            // It is 0 after the last part, as on AWS.
+            let last = page.parts.last().map_or(0, |part| part.number);
+            xml.number("NextPartNumberMarker", u64::from(last));
+            xml.number("MaxParts", u64::from(self.max_parts));
+            xml.flag("IsTruncated", page.is_truncated);
+            for part in &page.parts {
+                xml.nest("Part", |xml| {
+                    xml.number("PartNumber", u64::from(part.number));
+                    xml.number("Size", part.size);
+                    if let Some(checksum) = &part.checksum {
+                        xml.text(checksum.algorithm().element(), &checksum.to_base64());
+                    }
+                });
+            }
+        });
+    }
 }
 
 impl Wanted {
@@ -94,108 +150,4 @@ fn number(head: &Head, name: &'static str) -> Result<Option<u32>, S3Error> {
     decimal(text)
         .map(Some)
         .ok_or_else(|| S3Error::argument(name, text, message))
-}
-
-/// Output of `GetObjectAttributes`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GetObjectAttributesOutput {
-    /// The request. The response contains only the requested attributes.
-    pub input: GetObjectAttributes,
-    /// The time at which the object was written.
-    pub last_modified: Timestamp,
-    /// The ETag, without quotes. Unlike other operations, this one also sends it without quotes.
-    pub etag: String,
-    /// The stored checksum.
-    pub checksum: Option<ObjectChecksum>,
-    /// The parts of a multipart object.
-    pub parts: Option<PartsPage>,
-    /// The storage class.
-    pub storage_class: String,
-    /// The length in bytes.
-    pub size: u64,
-    /// The version ID, in a bucket with versions.
-    pub version_id: Option<String>,
-}
-
-/// A page of the parts of an object.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartsPage {
-    /// The total number of parts.
-    pub total: u32,
-    /// The parts after the marker, in order.
-    pub parts: Vec<PartAttributes>,
-    /// Whether more parts follow.
-    pub is_truncated: bool,
-}
-
-/// A part of an object.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartAttributes {
-    /// The position among the parts, starting with 1.
-    pub number: u32,
-    /// The length in bytes.
-    pub size: u64,
-    /// The checksum, if the client chose the algorithm of the upload.
-    pub checksum: Option<Checksum>,
-}
-
-impl GetObjectAttributesOutput {
-    /// Renders the response.
-    #[must_use]
-    pub fn into_response(self) -> Response {
-        let wanted = self.input.wanted;
-        let mut response = reply::xml(write::document("GetObjectAttributesResponse", |xml| {
-            if wanted.etag {
-                xml.text("ETag", &self.etag);
-            }
-            if let Some(checksum) = self.checksum.as_ref().filter(|_| wanted.checksum) {
-                xml.nest("Checksum", |xml| {
-                    // This operation sends a composite checksum without the number of parts.
-                    let value = checksum.checksum.to_base64();
-                    xml.text(checksum.checksum.algorithm().element(), &value);
-                    xml.text("ChecksumType", checksum.kind.name());
-                });
-            }
-            if let Some(page) = self.parts.as_ref().filter(|_| wanted.parts) {
-                page.write(&self.input, xml);
-            }
-            if wanted.storage_class {
-                xml.text("StorageClass", &self.storage_class);
-            }
-            if wanted.size {
-                xml.number("ObjectSize", self.size);
-            }
-        }));
-        let headers = response.headers_mut();
-        reply::set(
-            headers,
-            LAST_MODIFIED.as_str(),
-            &self.last_modified.to_http_date(),
-        );
-        reply::set_version(headers, self.version_id.as_deref());
-        response
-    }
-}
-
-impl PartsPage {
-    fn write(&self, input: &GetObjectAttributes, xml: &mut Writer) {
-        xml.nest("ObjectParts", |xml| {
-            xml.number("PartsCount", u64::from(self.total));
-            xml.number("PartNumberMarker", u64::from(input.part_number_marker));
-            // It is 0 after the last part, as on AWS.
-            let last = self.parts.last().map_or(0, |part| part.number);
-            xml.number("NextPartNumberMarker", u64::from(last));
-            xml.number("MaxParts", u64::from(input.max_parts));
-            xml.flag("IsTruncated", self.is_truncated);
-            for part in &self.parts {
-                xml.nest("Part", |xml| {
-                    xml.number("PartNumber", u64::from(part.number));
-                    xml.number("Size", part.size);
-                    if let Some(checksum) = &part.checksum {
-                        xml.text(checksum.algorithm().element(), &checksum.to_base64());
-                    }
-                });
-            }
-        });
-    }
 }

@@ -8,11 +8,12 @@ use http::{Response, StatusCode};
 use super::get_object::checksum_mode;
 use super::reply;
 use super::upload_part::UploadPart;
-use crate::digest::Checksum;
+use crate::encryption;
 use crate::error::S3Error;
 use crate::head::Head;
 use crate::object_headers::DEFAULT_CONTENT_TYPE;
 use crate::range::{ByteRange, Span};
+use crate::results::PartInfo;
 
 /// Input of `GetPart`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,51 +47,31 @@ impl GetPart {
     }
 }
 
-/// Everything that a response contains about a part, except its bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GetPartOutput {
-    /// Whether the upload is completed. Until then the part can be replaced.
-    pub is_completed: bool,
-    /// The ETag of the part, without quotes, if it is stored.
-    pub etag: Option<String>,
-    /// The length of the whole part.
-    pub size: u64,
-    /// The range that is sent. With a range, the status is 206.
-    pub span: Option<Span>,
-    /// The checksum, if the response includes it.
-    pub checksum: Option<Checksum>,
-    /// The version ID of the completed object, in a bucket with versions.
-    pub version_id: Option<String>,
-}
-
-impl GetPartOutput {
-    /// Renders the status, 200 or 206, and all headers. The caller adds the body.
-    #[must_use]
-    pub fn into_head(self) -> Response<()> {
-        let mut response = Response::new(());
-        let headers = response.headers_mut();
-        let length = self.span.map_or(self.size, Span::length);
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static(DEFAULT_CONTENT_TYPE));
-        headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
-        headers.insert(CONTENT_LENGTH, HeaderValue::from(length));
-        let status = if self.is_completed {
-            "COMPLETED"
-        } else {
-            "IN_PROGRESS"
-        };
-        reply::set(headers, "x-amz-multipart-upload-status", status);
-        if let Some(etag) = &self.etag {
-            reply::set_etag(headers, etag);
-        }
-        if let Some(checksum) = &self.checksum {
-            let name = checksum.algorithm().header();
-            reply::set(headers, name, &checksum.to_base64());
-        }
-        reply::set_version(headers, self.version_id.as_deref());
-        if let Some(span) = self.span {
-            reply::set(headers, CONTENT_RANGE.as_str(), &span.content_range());
-            *response.status_mut() = StatusCode::PARTIAL_CONTENT;
-        }
-        response
+/// Renders the status, 200 or 206, and all headers. The caller adds the body.
+pub fn render_head(part: &PartInfo) -> Response<()> {
+    let mut response = Response::new(());
+    let headers = response.headers_mut();
+    let length = part.span.map_or(part.size, Span::length);
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(DEFAULT_CONTENT_TYPE));
+    headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+    headers.insert(CONTENT_LENGTH, HeaderValue::from(length));
+    let status = if part.is_completed {
+        "COMPLETED"
+    } else {
+        "IN_PROGRESS"
+    };
+    reply::set(headers, "x-amz-multipart-upload-status", status);
+    if let Some(etag) = &part.etag {
+        reply::set_etag(headers, etag);
     }
+    if let Some(checksum) = &part.checksum {
+        let name = checksum.algorithm().header();
+        reply::set(headers, name, &checksum.to_base64());
+    }
+    reply::set_version(headers, part.version_id);
+    if let Some(span) = part.span {
+        reply::set(headers, CONTENT_RANGE.as_str(), &span.content_range());
+        *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+    }
+    encryption::described(response, part.encryption.as_ref())
 }

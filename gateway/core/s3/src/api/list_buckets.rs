@@ -5,9 +5,9 @@ use cairn_model::limits::LIST_BUCKETS_MAX;
 use super::head_bucket::arn;
 use super::reply;
 use super::{ContinuationToken, Owner, Response};
-use crate::dates::Timestamp;
 use crate::error::S3Error;
 use crate::head::Head;
+use crate::results::ListedBucket;
 use crate::xml::write;
 
 /// Input of `ListBuckets`.
@@ -53,24 +53,13 @@ impl ListBuckets {
     }
 }
 
-/// A bucket in the list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BucketEntry {
-    /// The name of the bucket.
-    pub name: String,
-    /// The time at which the bucket was created.
-    pub created: Timestamp,
-    /// The region of the bucket.
-    pub region: String,
-}
-
 /// Output of `ListBuckets`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListBucketsOutput {
     /// The owner of the buckets.
     pub owner: Owner,
     /// The buckets, sorted by name.
-    pub buckets: Vec<BucketEntry>,
+    pub buckets: Vec<ListedBucket>,
     /// The requested prefix.
     pub prefix: Option<String>,
     /// The start of the next page, if there is one.

@@ -1,10 +1,10 @@
 //! `GET /bucket?versions`
 
 use super::reply;
-use super::{Entry, ListRequest, Owner, Response};
-use crate::dates::Timestamp;
+use super::{Entry, ListRequest, ListedDetails, Owner, Response};
 use crate::error::S3Error;
 use crate::head::Head;
+use crate::results::ListedVersion;
 use crate::xml::write::{self, Writer};
 
 /// Input of `ListObjectVersions`.
@@ -45,29 +45,11 @@ impl ListObjectVersions {
 
 /// A version or a delete marker in the list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum VersionEntry<'a> {
-    /// A version of an object.
-    Version {
-        /// The object.
-        entry: Entry<'a>,
-        /// The version ID, which is `null` for an object without a version.
-        version_id: String,
-        /// Whether this is the current version.
-        is_latest: bool,
-    },
-    /// A delete marker.
-    DeleteMarker {
-        /// The key.
-        key: &'a str,
-        /// The version ID.
-        version_id: String,
-        /// Whether this is the current version.
-        is_latest: bool,
-        /// The time at which the delete marker was created.
-        last_modified: Timestamp,
-        /// The owner.
-        owner: Option<&'a Owner>,
-    },
+pub struct VersionEntry<'a> {
+    pub version: ListedVersion<'a>,
+    pub owner: Option<&'a Owner>,
+    /// The headers and the tags, if the listing includes them.
+    pub details: Option<&'a ListedDetails>,
 }
 
 impl VersionEntry<'_> {
@@ -75,35 +57,32 @@ impl VersionEntry<'_> {
     const ROOM: usize = 640;
 
     fn write(&self, request: &ListRequest, xml: &mut Writer) {
-        match self {
-            Self::Version {
-                entry,
-                version_id,
-                is_latest,
-            } => {
-                entry.write("Version", request, xml, |xml| {
-                    xml.plain("VersionId", version_id);
-                    xml.flag("IsLatest", *is_latest);
-                });
-            }
-            Self::DeleteMarker {
-                key,
-                version_id,
-                is_latest,
-                last_modified,
+        let Self {
+            version,
+            owner,
+            details,
+        } = *self;
+        let write_version = |xml: &mut Writer| {
+            xml.plain("VersionId", &version.version_id.to_string());
+            xml.flag("IsLatest", version.is_latest);
+        };
+        let object = version.object;
+        if !version.is_delete_marker {
+            let entry = Entry {
+                object,
                 owner,
-            } => {
-                xml.nest("DeleteMarker", |xml| {
-                    xml.text("Key", &request.shown(key));
-                    xml.plain("VersionId", version_id);
-                    xml.flag("IsLatest", *is_latest);
-                    xml.date("LastModified", *last_modified);
-                    if let Some(owner) = owner {
-                        xml.owner("Owner", owner);
-                    }
-                });
-            }
+                details,
+            };
+            return entry.write("Version", request, xml, write_version);
         }
+        xml.nest("DeleteMarker", |xml| {
+            xml.text("Key", &request.shown(object.key));
+            write_version(xml);
+            xml.date("LastModified", object.last_modified);
+            if let Some(owner) = owner {
+                xml.owner("Owner", owner);
+            }
+        });
     }
 }
 

@@ -5,10 +5,10 @@ use cairn_model::limits::LIST_KEYS_MAX;
 use super::reply;
 use super::upload_part::upload_id;
 use super::{Owner, Response};
-use crate::dates::Timestamp;
-use crate::digest::{Checksum, MultipartChecksum};
+use crate::digest::MultipartChecksum;
 use crate::error::S3Error;
 use crate::head::Head;
+use crate::results::ListedPart;
 use crate::xml::write;
 
 /// Input of `ListParts`.
@@ -40,21 +40,6 @@ impl ListParts {
     }
 }
 
-/// A part in the list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartEntry {
-    /// The part number.
-    pub number: u32,
-    /// The time at which the part was written.
-    pub last_modified: Timestamp,
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The length in bytes.
-    pub size: u64,
-    /// The checksum of the part. It is shown if the client chose the algorithm of the upload.
-    pub checksum: Option<Checksum>,
-}
-
 /// Output of `ListParts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListPartsOutput {
@@ -65,7 +50,7 @@ pub struct ListPartsOutput {
     /// The request.
     pub input: ListParts,
     /// The parts, sorted by number.
-    pub parts: Vec<PartEntry>,
+    pub parts: Vec<ListedPart>,
     /// Whether more parts follow.
     pub is_truncated: bool,
     /// The account that created the upload.

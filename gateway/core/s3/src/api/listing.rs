@@ -10,11 +10,10 @@ use cairn_objects::Owner;
 use cairn_objects::storage_class::is_archive;
 
 use super::ListedDetails;
-use crate::dates::Timestamp;
-use crate::digest::{Algorithm, ChecksumType};
 use crate::error::S3Error;
 use crate::head::Head;
 use crate::query::Query;
+use crate::results::ListedObject;
 use crate::uri;
 use crate::xml::write::{self, Writer};
 
@@ -115,18 +114,7 @@ impl ListRequest {
 /// An object in a listing. Its texts are borrowed from the page that the metadata returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
-    /// The key.
-    pub key: &'a str,
-    /// The time at which the object was written.
-    pub last_modified: Timestamp,
-    /// The ETag, without quotes.
-    pub etag: &'a str,
-    /// The length in bytes.
-    pub size: u64,
-    /// The algorithm and type of the stored checksum.
-    pub checksum: Option<(Algorithm, ChecksumType)>,
-    /// The storage class.
-    pub storage_class: &'a str,
+    pub object: ListedObject<'a>,
     /// The owner, if the listing includes owners.
     pub owner: Option<&'a Owner>,
     /// The headers and the tags, if the listing includes them.
@@ -151,29 +139,30 @@ impl Entry<'_> {
         xml: &mut Writer,
         version: impl FnOnce(&mut Writer),
     ) {
+        let object = &self.object;
         xml.nest(element, |xml| {
-            xml.text("Key", &request.shown(self.key));
+            xml.text("Key", &request.shown(object.key));
             version(xml);
-            xml.date("LastModified", self.last_modified);
+            xml.date("LastModified", object.last_modified);
             if request.has_as_of_times {
-                xml.plain("AsOf", &self.last_modified.to_iso8601());
+                xml.plain("AsOf", &object.last_modified.to_iso8601());
             }
-            xml.quoted("ETag", self.etag);
-            if let Some((algorithm, kind)) = self.checksum {
+            xml.quoted("ETag", object.etag);
+            if let Some((algorithm, kind)) = object.checksum {
                 xml.plain("ChecksumAlgorithm", algorithm.name());
                 xml.plain("ChecksumType", kind.name());
             }
-            xml.number("Size", self.size);
+            xml.number("Size", object.size);
             if let Some(owner) = self.owner {
                 xml.owner("Owner", owner);
             }
             // Objects of an archive can be read like all others.
-            if request.restore_status && is_archive(self.storage_class) {
+            if request.restore_status && is_archive(object.storage_class) {
                 xml.nest("RestoreStatus", |xml| {
                     xml.flag("IsRestoreInProgress", false)
                 });
             }
-            xml.text("StorageClass", self.storage_class);
+            xml.text("StorageClass", object.storage_class);
             if let Some(details) = self.details {
                 details.write(xml);
             }

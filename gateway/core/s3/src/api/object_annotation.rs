@@ -10,13 +10,13 @@ use super::get_object::checksum_mode;
 use super::reply;
 use super::{ContinuationToken, Response};
 use crate::conditions::EtagMatch;
-use crate::dates::Timestamp;
-use crate::digest::{Algorithm, ObjectChecksum};
+use crate::digest::ObjectChecksum;
 use crate::error::S3Error;
 use crate::head::Head;
 use crate::object_headers::DEFAULT_CONTENT_TYPE;
-use crate::query;
+use crate::results::AnnotationInfo;
 use crate::xml::write::{self, Writer};
+use crate::{VersionId, query};
 
 const NAME: &str = "annotationName";
 const LIMIT: &str = "max-annotation-results";
@@ -95,7 +95,7 @@ pub fn stored(
     name: &AnnotationName,
     etag: &str,
     checksum: &ObjectChecksum,
-    version_id: Option<&str>,
+    version_id: Option<VersionId>,
 ) -> Response {
     let document = write::document("PutObjectAnnotationOutput", |xml| {
         xml.text("Key", key);
@@ -103,72 +103,39 @@ pub fn stored(
     });
     let mut response = reply::xml(document);
     let headers = response.headers_mut();
-    reply::set_written(headers, etag, Some(checksum), None);
+    reply::set_written(headers, etag, checksum, None);
     set_version(headers, version_id);
     response
 }
 
 /// Responds to `DeleteObjectAnnotation`.
 #[must_use]
-pub fn removed(version_id: Option<&str>) -> Response {
+pub fn removed(version_id: Option<VersionId>) -> Response {
     let mut response = reply::empty(StatusCode::NO_CONTENT);
     set_version(response.headers_mut(), version_id);
     response
 }
 
-fn set_version(headers: &mut HeaderMap, version_id: Option<&str>) {
+fn set_version(headers: &mut HeaderMap, version_id: Option<VersionId>) {
     if let Some(version) = version_id {
-        reply::set(headers, "x-amz-object-version-id", version);
+        reply::set(headers, "x-amz-object-version-id", &version.to_string());
     }
 }
 
-/// Everything that a response contains about an annotation, except its text.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AnnotationOutput {
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The time at which it was written.
-    pub last_modified: Timestamp,
-    /// The length in bytes.
-    pub size: u64,
-    /// The checksum, if the response includes it.
-    pub checksum: Option<ObjectChecksum>,
-    /// The version of the object, in a bucket with versions.
-    pub version_id: Option<String>,
-}
-
-impl AnnotationOutput {
-    /// Renders all headers. The caller adds the body.
-    #[must_use]
-    pub fn into_head(self) -> HttpResponse<()> {
-        let mut response = HttpResponse::new(());
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static(DEFAULT_CONTENT_TYPE));
-        headers.insert(CONTENT_LENGTH, HeaderValue::from(self.size));
-        let modified = self.last_modified.to_http_date();
-        reply::set(headers, LAST_MODIFIED.as_str(), &modified);
-        reply::set_etag(headers, &self.etag);
-        if let Some(checksum) = &self.checksum {
-            reply::set_checksum(headers, checksum);
-        }
-        set_version(headers, self.version_id.as_deref());
-        response
+/// Renders the headers of the response to `GetObjectAnnotation`. The caller adds the body.
+pub fn render_head(annotation: &AnnotationInfo, version_id: Option<VersionId>) -> HttpResponse<()> {
+    let mut response = HttpResponse::new(());
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(DEFAULT_CONTENT_TYPE));
+    headers.insert(CONTENT_LENGTH, HeaderValue::from(annotation.size));
+    let modified = annotation.last_modified.to_http_date();
+    reply::set(headers, LAST_MODIFIED.as_str(), &modified);
+    reply::set_etag(headers, &annotation.etag);
+    if let Some(checksum) = &annotation.checksum {
+        reply::set_checksum(headers, checksum);
     }
-}
-
-/// An annotation in a list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AnnotationEntry {
-    /// The name.
-    pub name: String,
-    /// The time at which it was written.
-    pub last_modified: Timestamp,
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The length in bytes.
-    pub size: u64,
-    /// The algorithm of the stored checksum.
-    pub algorithm: Option<Algorithm>,
+    set_version(headers, version_id);
+    response
 }
 
 /// Output of `ListObjectAnnotations`.
@@ -181,11 +148,11 @@ pub struct ListAnnotationsOutput {
     /// The request.
     pub input: ListAnnotations,
     /// The annotations, sorted by name.
-    pub annotations: Vec<AnnotationEntry>,
+    pub annotations: Vec<AnnotationInfo>,
     /// Whether more annotations follow.
     pub is_truncated: bool,
     /// The version of the object, in a bucket with versions.
-    pub version_id: Option<String>,
+    pub version_id: Option<VersionId>,
 }
 
 impl ListAnnotationsOutput {
@@ -199,7 +166,7 @@ impl ListAnnotationsOutput {
         let document = write::document("ListObjectAnnotationsOutput", |xml| {
             xml.nest("Annotations", |xml| {
                 for annotation in &self.annotations {
-                    annotation.write(xml);
+                    write_entry(annotation, xml);
                 }
             });
             xml.text("Bucket", &self.bucket);
@@ -213,26 +180,28 @@ impl ListAnnotationsOutput {
             xml.optional("NextContinuationToken", next.as_deref());
         });
         let mut response = reply::xml(document);
-        set_version(response.headers_mut(), self.version_id.as_deref());
+        set_version(response.headers_mut(), self.version_id);
         response
     }
 }
 
-impl AnnotationEntry {
-    fn write(&self, xml: &mut Writer) {
-        xml.nest("AnnotationEntry", |xml| {
-            xml.text("AnnotationName", &self.name);
-            xml.date("LastModified", self.last_modified);
-            xml.number("Size", self.size);
-            xml.quoted("ETag", &self.etag);
-            xml.optional("ChecksumAlgorithm", self.algorithm.map(Algorithm::name));
-        });
-    }
+fn write_entry(annotation: &AnnotationInfo, xml: &mut Writer) {
+    let checksum = annotation.checksum.as_ref();
+    let algorithm = checksum.map(|shown| shown.checksum.algorithm().name());
+    xml.nest("AnnotationEntry", |xml| {
+        xml.text("AnnotationName", &annotation.name);
+        xml.date("LastModified", annotation.last_modified);
+        xml.number("Size", annotation.size);
+        xml.quoted("ETag", &annotation.etag);
+        xml.optional("ChecksumAlgorithm", algorithm);
+    });
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::dates::Timestamp;
+    use crate::digest::{Algorithm, Checksum};
     use crate::error::Code;
     use crate::testing::head;
 
@@ -257,12 +226,14 @@ mod tests {
 
     #[test]
     fn a_truncated_list_leads_to_the_next_page() {
-        let entry = AnnotationEntry {
+        let entry = AnnotationInfo {
             name: "a".to_owned(),
             last_modified: Timestamp::from_millis(0),
             etag: "e".to_owned(),
             size: 3,
-            algorithm: Some(Algorithm::Crc64Nvme),
+            checksum: Some(ObjectChecksum::full(
+                Checksum::from_base64(Algorithm::Crc64Nvme, "AAAAAAAAAAA=").unwrap(),
+            )),
         };
         let output = ListAnnotationsOutput {
             bucket: "b".to_owned(),
@@ -270,7 +241,7 @@ mod tests {
             input: list("&max-annotation-results=1").unwrap(),
             annotations: vec![entry],
             is_truncated: true,
-            version_id: Some("null".to_owned()),
+            version_id: Some(VersionId::Null),
         };
         let response = output.into_response();
         let text = std::str::from_utf8(response.body()).unwrap();

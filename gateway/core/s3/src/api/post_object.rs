@@ -12,8 +12,9 @@ use http::{StatusCode, Uri};
 
 use super::Response;
 use super::reply;
-use crate::digest::ObjectChecksum;
+use crate::encryption;
 use crate::form::Form;
+use crate::results::PutOutput;
 use crate::uri;
 use crate::xml::write;
 
@@ -26,12 +27,7 @@ pub struct PostObjectOutput {
     pub bucket: String,
     /// The key.
     pub key: String,
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The stored checksum.
-    pub checksum: Option<ObjectChecksum>,
-    /// The version ID, in a bucket with versions.
-    pub version_id: Option<String>,
+    pub object: PutOutput,
 }
 
 impl PostObjectOutput {
@@ -51,13 +47,9 @@ impl PostObjectOutput {
         let headers = response.headers_mut();
         let location = redirect.unwrap_or(location);
         reply::set(headers, "location", &location);
-        reply::set_written(
-            headers,
-            &self.etag,
-            self.checksum.as_ref(),
-            self.version_id.as_deref(),
-        );
-        response
+        let object = &self.object;
+        reply::set_written(headers, &object.etag, &object.checksum, object.version_id);
+        encryption::described(response, object.encryption.as_ref())
     }
 
     fn document(&self, location: &str) -> Response {
@@ -65,7 +57,7 @@ impl PostObjectOutput {
             xml.text("Location", location);
             xml.text("Bucket", &self.bucket);
             xml.text("Key", &self.key);
-            xml.quoted("ETag", &self.etag);
+            xml.quoted("ETag", &self.object.etag);
         }));
         *response.status_mut() = StatusCode::CREATED;
         response
@@ -86,7 +78,7 @@ impl PostObjectOutput {
         }
         let joint = if page.contains('?') { '&' } else { '?' };
         let (bucket, key) = (uri::encode(&self.bucket), uri::encode(&self.key));
-        let etag = reply::quoted(&self.etag);
+        let etag = reply::quoted(&self.object.etag);
         let etag = uri::encode(&etag);
         Some(format!(
             "{page}{joint}bucket={bucket}&key={key}&etag={etag}{fragment}"
@@ -97,6 +89,7 @@ impl PostObjectOutput {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::digest::{Algorithm, Checksum, ObjectChecksum};
     use crate::form::testing::form;
 
     fn output() -> PostObjectOutput {
@@ -104,9 +97,15 @@ mod tests {
             bucket_url: "http://localhost:9000/photos/".into(),
             bucket: "photos".into(),
             key: "a b/é&.jpg".into(),
-            etag: "0123".into(),
-            checksum: None,
-            version_id: None,
+            object: PutOutput {
+                etag: "0123".into(),
+                checksum: ObjectChecksum::full(
+                    Checksum::from_base64(Algorithm::Crc32, "NhCmhg==").unwrap(),
+                ),
+                version_id: None,
+                expiry: None,
+                encryption: None,
+            },
         }
     }
 

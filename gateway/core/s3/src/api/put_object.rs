@@ -3,12 +3,13 @@
 use http::StatusCode;
 
 use super::Response;
-use super::reply;
+use super::{lifecycle, reply};
 use crate::conditions::WriteConditions;
-use crate::digest::ObjectChecksum;
+use crate::encryption;
 use crate::error::S3Error;
 use crate::head::{FromHead, Head};
 use crate::object_headers::ObjectHeaders;
+use crate::results::PutOutput;
 
 /// Input of `PutObject`, without the body.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,29 +33,16 @@ impl PutObject {
     }
 }
 
-/// Output of `PutObject`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PutObjectOutput {
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The stored checksum.
-    pub checksum: Option<ObjectChecksum>,
-    /// The version ID, in a bucket with versions.
-    pub version_id: Option<String>,
-}
-
-impl PutObjectOutput {
-    /// Renders the response.
-    #[must_use]
-    pub fn into_response(self) -> Response {
-        let mut response = reply::empty(StatusCode::OK);
-        let headers = response.headers_mut();
-        reply::set_written(
-            headers,
-            &self.etag,
-            self.checksum.as_ref(),
-            self.version_id.as_deref(),
-        );
-        response
-    }
+/// Renders the response.
+pub fn render(written: &PutOutput) -> Response {
+    let mut response = reply::empty(StatusCode::OK);
+    let headers = response.headers_mut();
+    reply::set_written(
+        headers,
+        &written.etag,
+        &written.checksum,
+        written.version_id,
+    );
+    lifecycle::show_expiry(written.expiry.as_deref(), headers);
+    encryption::described(response, written.encryption.as_ref())
 }

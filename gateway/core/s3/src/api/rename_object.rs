@@ -8,7 +8,7 @@ use crate::conditions::{self, ReadConditions};
 use crate::error::{Code, S3Error};
 use crate::head::Head;
 use crate::target::{BucketName, ObjectKey};
-use crate::uri;
+use crate::{VersionId, uri};
 
 const SOURCE: &str = "x-amz-rename-source";
 const CONDITIONS: [&str; 4] = [
@@ -124,7 +124,7 @@ fn meanings(text: &str, bucket: &str) -> Vec<String> {
 /// Renders the response. `version_id` is that of the new name, in a bucket with versions. `replaced` says whether the new
 /// name had an object, if the metadata reports that.
 #[must_use]
-pub fn response(version_id: Option<&str>, replaced: Option<bool>) -> Response {
+pub fn response(version_id: Option<VersionId>, replaced: Option<bool>) -> Response {
     let mut response = reply::empty(StatusCode::OK);
     reply::set_version(response.headers_mut(), version_id);
     if let Some(replaced) = replaced {

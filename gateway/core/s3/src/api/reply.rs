@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, ETAG, HeaderMap, HeaderName, HeaderValue};
 use http::{Response, StatusCode};
 
+use crate::VersionId;
 use crate::digest::ObjectChecksum;
 
 /// The capacity for the headers of a response about an object. Most have eight or nine, and a map begins with six.
@@ -66,21 +67,19 @@ pub(super) fn set_checksum(headers: &mut HeaderMap, checksum: &ObjectChecksum) {
 pub(super) fn set_written(
     headers: &mut HeaderMap,
     etag: &str,
-    checksum: Option<&ObjectChecksum>,
-    version_id: Option<&str>,
+    checksum: &ObjectChecksum,
+    version_id: Option<VersionId>,
 ) {
     headers.reserve(OBJECT_HEADERS);
     set_etag(headers, etag);
-    if let Some(checksum) = checksum {
-        set_checksum(headers, checksum);
-    }
+    set_checksum(headers, checksum);
     set_version(headers, version_id);
 }
 
 /// Sets the header for the version ID, which an object has in a bucket with versions.
-pub(super) fn set_version(headers: &mut HeaderMap, version_id: Option<&str>) {
+pub(super) fn set_version(headers: &mut HeaderMap, version_id: Option<VersionId>) {
     if let Some(version) = version_id {
-        set(headers, "x-amz-version-id", version);
+        set(headers, "x-amz-version-id", &version.to_string());
     }
 }
 

@@ -8,9 +8,11 @@ mod outputs;
 use proptest::prelude::*;
 
 use super::*;
+use crate::VersionId;
 use crate::dates::Timestamp;
 use crate::digest::{Algorithm, ChecksumType};
 use crate::error::Code;
+use crate::results::ListedObject;
 
 fn body(response: &Response) -> &str {
     let text = std::str::from_utf8(response.body()).unwrap();
@@ -29,16 +31,26 @@ fn owner() -> Owner {
 const AT: Timestamp = Timestamp::from_millis(1_255_369_830_123);
 
 fn entry(key: &str) -> Entry<'_> {
-    Entry {
+    let object = ListedObject {
         key,
         last_modified: AT,
         etag: "abc",
         size: 5,
         checksum: Some((Algorithm::Crc64Nvme, ChecksumType::FullObject)),
         storage_class: "STANDARD",
+        owner: "id1",
+    };
+    Entry {
+        object,
         owner: None,
         details: None,
     }
+}
+
+const VERSION: &str = "0123456789abcdef01234567";
+
+fn version() -> VersionId {
+    VersionId::parse(VERSION).unwrap()
 }
 
 #[test]

@@ -5,10 +5,11 @@ use http::StatusCode;
 
 use super::Response;
 use super::reply;
-use crate::digest::Checksum;
+use crate::encryption;
 use crate::error::{Code, S3Error};
 use crate::head::Head;
 use crate::query;
+use crate::results::PartOutput;
 
 /// Input of `UploadPart`, without the body.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,25 +56,13 @@ pub(super) fn upload_id(head: &Head) -> Result<String, S3Error> {
         .ok_or_else(|| S3Error::new(Code::NoSuchUpload))
 }
 
-/// Output of `UploadPart`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UploadPartOutput {
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The checksum of the part, if the upload or the request has one.
-    pub checksum: Option<Checksum>,
-}
-
-impl UploadPartOutput {
-    /// Renders the response.
-    #[must_use]
-    pub fn into_response(self) -> Response {
-        let mut response = reply::empty(StatusCode::OK);
-        reply::set_etag(response.headers_mut(), &self.etag);
-        if let Some(checksum) = &self.checksum {
-            let name = checksum.algorithm().header();
-            reply::set(response.headers_mut(), name, &checksum.to_base64());
-        }
-        response
+/// Renders the response.
+pub fn render(part: &PartOutput) -> Response {
+    let mut response = reply::empty(StatusCode::OK);
+    reply::set_etag(response.headers_mut(), &part.etag);
+    if let Some(checksum) = &part.checksum {
+        let name = checksum.algorithm().header();
+        reply::set(response.headers_mut(), name, &checksum.to_base64());
     }
+    encryption::described(response, part.encryption.as_ref())
 }

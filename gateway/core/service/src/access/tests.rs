@@ -1,10 +1,11 @@
+use cairn_objects::results::ObjectInfo;
 use cairn_objects::settings::{BucketPolicy, Kind, PublicAccessBlock, Setting, Tagging};
 use cairn_wire::metadata::entry::Command;
 use serde_json::{Value, json};
 
 use super::*;
 use crate::fixture::{Fixture, bucket_name, key, refusal, s3_request};
-use crate::objects::{FoundFor, ObjectInfo, ReadObject, Version};
+use crate::objects::{FoundFor, ReadObject, Version};
 
 /// The name of a caller whose requests are not signed.
 pub(crate) const ANYBODY: &str = "";

@@ -3,6 +3,7 @@
 use cairn_boxed::boxed;
 use cairn_identity::User;
 use cairn_model::limits::LIST_BUCKETS_MAX;
+use cairn_objects::results::ListedBucket;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
@@ -28,17 +29,6 @@ pub struct BucketPage {
     pub buckets: Vec<ListedBucket>,
     /// The last name of this page, if another page follows.
     pub next: Option<String>,
-}
-
-/// A bucket in a listing.
-#[derive(Clone, Debug)]
-pub struct ListedBucket {
-    /// The name.
-    pub name: String,
-    /// The time at which the bucket was created.
-    pub created: Timestamp,
-    /// The region.
-    pub region: String,
 }
 
 impl Service {

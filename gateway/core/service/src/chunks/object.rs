@@ -16,6 +16,7 @@ use cairn_digest::Crc64;
 use cairn_model::{DomainId, Sha256, limits};
 use cairn_objects::digest::{Algorithm, Checksum, ObjectChecksum};
 use cairn_objects::object_headers::ObjectHeaders;
+use cairn_objects::results::PutOutput;
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
@@ -26,7 +27,7 @@ use super::rows::{self, Rows};
 use crate::access::{BucketRequest, Intent, Requested, Stage, Writing};
 use crate::acls::NewObject;
 use crate::objects::inherited_md5::{self, Md5Doubt};
-use crate::objects::{PutObject, PutOutput, StoredObject};
+use crate::objects::{PutObject, StoredObject, row_attributes};
 use crate::usage::NewBytes;
 use crate::{BucketAccess, Service, attributes};
 
@@ -104,7 +105,7 @@ impl Service {
             storage_class: Some(self.class_of_new(access, None).await?),
             ..put.headers
         };
-        let mut attributes = output.attributes(headers, written.crc64nvme);
+        let mut attributes = row_attributes(&output, headers, written.crc64nvme);
         // Reading the chunks would defeat the purpose of sending only the changed ones.
         if self.md5_doubt(access, put.key, &attributes).await? == Some(Md5Doubt::Repeated) {
             inherited_md5::remove(&mut attributes);

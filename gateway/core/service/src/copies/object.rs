@@ -23,6 +23,7 @@ use cairn_objects::conditions::{ReadConditions, WriteConditions};
 use cairn_objects::digest::{Algorithm, Checksum};
 use cairn_objects::encryption::RequestedEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
+use cairn_objects::results::CopyOutput;
 use cairn_objects::{
     BucketName, Code, CopySource, ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId,
 };
@@ -33,7 +34,7 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::find_version::Which;
 
 use super::source::{self, Failure, Source};
-use super::{CopyFrom, CopyOutput, OnTransfer};
+use super::{CopyFrom, OnTransfer};
 use crate::access::{
     Directives, Encrypted, Existing, Facet, Intent, NewAcl, NewTags, WritePermit, Writing,
 };

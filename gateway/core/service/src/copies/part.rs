@@ -13,13 +13,14 @@ use cairn_data::writer;
 use cairn_model::limits;
 use cairn_objects::digest::{Algorithm, ObjectChecksum};
 use cairn_objects::encryption::CustomerKey;
+use cairn_objects::results::CopyOutput;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use super::range_digests::{CopiedRange, RangeDigests};
 use super::source::{self, Failure, Source};
-use super::{CopyFrom, CopyOutput, OnTransfer};
+use super::{CopyFrom, OnTransfer};
 use crate::access::{Stage, Writing};
 use crate::crypto::{self, ObjectEncryption};
 use crate::uploads::Upload;

@@ -1,4 +1,5 @@
 use cairn_objects::VersionId;
+use cairn_objects::results::ListedVersion;
 use cairn_wire::metadata::Versioning::{Enabled, Suspended};
 
 use super::*;

@@ -5,11 +5,12 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::RowVersion;
 use cairn_objects::digest::Algorithm;
+use cairn_objects::results::{ListedObject, ListedVersion};
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::{EncryptionMode, Versioning};
 
-use super::{ListObjects, ListedObject, ObjectPage, group_of, to_text};
+use super::{ListObjects, ObjectPage, group_of, to_text};
 use crate::access::{Listed, Purpose};
 use crate::objects::to_row_version;
 use crate::{BucketAccess, Service, attributes, storage_classes};
@@ -39,27 +40,6 @@ pub struct VersionMarker {
 pub struct ListedVersions {
     rows: Vec<wire::ListedVersion>,
     bucket_owner: String,
-}
-
-/// A version in a listing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ListedVersion<'a> {
-    /// The object. A delete marker has only a key, a time and an owner.
-    pub object: ListedObject<'a>,
-    /// The version ID.
-    pub version_id: VersionId,
-    /// Whether this is the newest version.
-    pub is_latest: bool,
-    /// When the key got this version. After a rename this is later than the time that clients see.
-    pub written: Timestamp,
-    /// Whether another store wrote it. Below feature level 27, this can be missing if the other store's clock was ahead.
-    pub is_imported: bool,
-    /// The time that the other store reports for an imported version, if it is certain.
-    pub source_time: Option<Timestamp>,
-    /// Whether this is a delete marker.
-    pub is_delete_marker: bool,
-    /// Whether the object is encrypted so that its ETag tells nothing about its bytes.
-    pub hides_md5: bool,
 }
 
 impl ListedVersions {

@@ -2,9 +2,10 @@
 
 use cairn_boxed::boxed;
 use cairn_data::layout;
-use cairn_objects::digest::{Checksum, ObjectChecksum};
+use cairn_objects::digest::ObjectChecksum;
 use cairn_objects::encryption::CustomerKey;
-use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_objects::results::{ObjectAttributes, ObjectPart, ObjectParts};
+use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 
 use super::find::{Version, shown_id};
@@ -31,47 +32,6 @@ pub struct PartRange {
     pub after: u32,
     /// The maximum number of parts in the page.
     pub limit: u32,
-}
-
-/// The attributes of an object.
-#[derive(Clone, Debug)]
-pub struct ObjectAttributes {
-    /// The time at which the object was written.
-    pub last_modified: Timestamp,
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The stored checksum.
-    pub checksum: Option<ObjectChecksum>,
-    /// The requested parts. An object that was not written by a multipart upload has none.
-    pub parts: Option<ObjectParts>,
-    /// The storage class.
-    pub storage_class: String,
-    /// The length in bytes.
-    pub size: u64,
-    /// The id of the version, in a bucket that has or had versions.
-    pub version_id: Option<VersionId>,
-}
-
-/// A page of the parts of an object.
-#[derive(Clone, Debug)]
-pub struct ObjectParts {
-    /// The total number of parts.
-    pub total: u32,
-    /// The parts, sorted by number.
-    pub parts: Vec<ObjectPart>,
-    /// Whether more parts follow.
-    pub is_truncated: bool,
-}
-
-/// A part of an object.
-#[derive(Clone, Debug)]
-pub struct ObjectPart {
-    /// The position among the parts, starting with 1.
-    pub number: u32,
-    /// The length in bytes.
-    pub size: u64,
-    /// The checksum, if the object has one with the same algorithm.
-    pub checksum: Option<Checksum>,
 }
 
 impl Service {

@@ -11,6 +11,7 @@ use cairn_data::session::Entered;
 use cairn_data::{WriteError, error};
 use cairn_model::limits;
 use cairn_objects::conditions::{DeleteConditions, WriteConditions};
+use cairn_objects::results::DeletedObject;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -40,15 +41,6 @@ pub struct DeleteObject<'a> {
     pub conditions: &'a DeleteConditions,
     /// Whether the caller asks to ignore a retention in governance mode. This has an effect only with the permission.
     pub bypass_governance: bool,
-}
-
-/// What a deletion has done.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DeletedObject {
-    /// The version that was deleted for good, or the new delete marker.
-    pub version_id: Option<VersionId>,
-    /// Whether this version is a delete marker.
-    pub is_delete_marker: bool,
 }
 
 /// What a command removes.

@@ -9,12 +9,11 @@ use cairn_data::read_body::ReadBody;
 use cairn_data::readability::{Readability, ReadabilityCheck};
 use cairn_data::reader::Reader;
 use cairn_objects::conditions::{self, IfRange, ReadConditions, ReadOutcome};
-use cairn_objects::digest::ObjectChecksum;
-use cairn_objects::encryption::{CustomerKey, ShownEncryption};
+use cairn_objects::encryption::CustomerKey;
 use cairn_objects::lifecycle::Expiry;
-use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::range::{ByteRange, Span};
-use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_objects::results::ObjectInfo;
+use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
 use super::find::{Found, Version, shown_id};
@@ -36,36 +35,6 @@ pub struct ReadObject {
     pub customer_key: Option<CustomerKey>,
     /// Whether the client asks for the salt of the digest, which needs the key of an encrypted object.
     pub wants_salt: bool,
-}
-
-/// The description of an object.
-#[derive(Clone, Debug)]
-pub struct ObjectInfo {
-    /// The headers stored with the object. They are boxed, because the futures of all requests have room for them.
-    pub headers: Box<ObjectHeaders>,
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The time at which the object was written.
-    pub last_modified: Timestamp,
-    /// The length of the whole object.
-    pub size: u64,
-    /// The bytes that are read. `None` means all.
-    pub span: Option<Span>,
-    /// The checksum of the bytes that are read, if it is stored.
-    pub checksum: Option<ObjectChecksum>,
-    /// The number of parts, if a part of a multipart object was requested.
-    pub parts_count: Option<u32>,
-    /// The id of the version, in a bucket that has or had versions.
-    pub version_id: Option<VersionId>,
-    /// When the object will expire. Older versions, and versions that are asked for by their ids, have no date.
-    pub expiry: Option<Box<Expiry>>,
-    /// How the object is encrypted. This is boxed like the headers.
-    pub encryption: Option<Box<ShownEncryption>>,
-    /// The salt of the digest of an encrypted object, if it was asked for.
-    pub digest_salt: Option<Box<[u8; 32]>>,
-    /// Whether the conditions say that the client already has the object. The response then
-    /// contains only the ETag and the time.
-    pub not_modified: bool,
 }
 
 impl Service {

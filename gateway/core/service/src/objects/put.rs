@@ -6,9 +6,10 @@ use cairn_data::writer::{self, Source, Written};
 use cairn_data::{WriteError, manifest};
 use cairn_objects::conditions::WriteConditions;
 use cairn_objects::digest::{ObjectChecksum, Verified};
-use cairn_objects::encryption::{RequestedEncryption, ShownEncryption};
+use cairn_objects::encryption::RequestedEncryption;
 use cairn_objects::lifecycle::Expiry;
 use cairn_objects::object_headers::ObjectHeaders;
+use cairn_objects::results::PutOutput;
 use cairn_objects::{ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_policy::RequestedAcl;
 use cairn_wire::metadata as wire;
@@ -47,29 +48,16 @@ impl PutObject<'_> {
     }
 }
 
-/// An object that was written.
-#[derive(Clone, Debug)]
-pub struct PutOutput {
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The stored checksum.
-    pub checksum: ObjectChecksum,
-    /// The id of the version, in a bucket that keeps versions.
-    pub version_id: Option<VersionId>,
-    /// When the object will expire.
-    pub expiry: Option<Box<Expiry>>,
-    /// How the object is encrypted.
-    pub encryption: Option<ShownEncryption>,
-}
-
-impl PutOutput {
-    /// Returns the attributes for the row of the object.
-    pub(crate) fn attributes(&self, headers: ObjectHeaders, crc64nvme: u64) -> wire::Attributes {
-        wire::Attributes {
-            etag: self.etag.clone(),
-            checksums: attributes::of_one_piece(&self.checksum.checksum, crc64nvme),
-            ..attributes::from_headers(headers)
-        }
+/// Returns the attributes for the row of a new object.
+pub(crate) fn row_attributes(
+    output: &PutOutput,
+    headers: ObjectHeaders,
+    crc64nvme: u64,
+) -> wire::Attributes {
+    wire::Attributes {
+        etag: output.etag.clone(),
+        checksums: attributes::of_one_piece(&output.checksum.checksum, crc64nvme),
+        ..attributes::from_headers(headers)
     }
 }
 
@@ -167,7 +155,7 @@ impl Service {
             decided,
             attributes: wire::Attributes {
                 encryption: encryption.map(|known| known.row),
-                ..output.attributes(headers, written.crc64nvme)
+                ..row_attributes(&output, headers, written.crc64nvme)
             },
             written,
         };

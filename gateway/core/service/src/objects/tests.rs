@@ -2,6 +2,7 @@
 
 use cairn_objects::conditions::{DeleteConditions, EtagMatch, WriteConditions};
 use cairn_objects::object_headers::Imported;
+use cairn_objects::results::DeletedObject;
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata::Versioning::{Enabled, Suspended};
 

@@ -7,10 +7,11 @@ use cairn_data::writer::Source;
 use cairn_model::Sha256;
 use cairn_objects::digest::{Algorithm, Digests, Expect, Verified};
 use cairn_objects::object_headers::ObjectHeaders;
+use cairn_objects::results::PutOutput;
 use cairn_objects::{ObjectKey, S3Error};
 use cairn_world::PooledBuf;
 
-use super::{PutObject, PutOutput};
+use super::PutObject;
 use crate::{BucketAccess, Service};
 
 /// A body in memory.

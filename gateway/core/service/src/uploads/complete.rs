@@ -13,10 +13,10 @@ use std::collections::BTreeMap;
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_objects::conditions::WriteConditions;
-use cairn_objects::digest::{Algorithm, ChecksumType, ObjectChecksum};
+use cairn_objects::digest::{Algorithm, ChecksumType};
 use cairn_objects::encryption::{CustomerKey, ShownEncryption};
-use cairn_objects::lifecycle::Expiry;
 use cairn_objects::parts::CompletedPart;
+use cairn_objects::results::CompletedUpload;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -68,21 +68,6 @@ impl CompleteUpload<'_> {
             service.shown_encryption(access, row, self.customer_key)
         }
     }
-}
-
-/// The object that an upload has become.
-#[derive(Clone, Debug)]
-pub struct CompletedUpload {
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The stored checksum.
-    pub checksum: Option<ObjectChecksum>,
-    /// The id of the version, in a bucket that keeps versions.
-    pub version_id: Option<VersionId>,
-    /// When the object will expire.
-    pub expiry: Option<Box<Expiry>>,
-    /// How the object is encrypted, if the response can say it.
-    pub encryption: Option<ShownEncryption>,
 }
 
 /// Describes a completion without the attributes of its upload.

@@ -13,10 +13,9 @@ use cairn_data::layout;
 use cairn_data::read_body::ReadBody;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
-use cairn_objects::digest::Checksum;
-use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::range::{ByteRange, Span};
-use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
+use cairn_objects::results::PartInfo;
+use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::object::Place;
 use cairn_wire::metadata::part_read::Place as PartPlace;
@@ -38,25 +37,6 @@ pub struct ReadPart<'a> {
     pub number: u32,
     /// The bytes to read. `None` means all.
     pub range: Option<ByteRange>,
-}
-
-/// The description of a part that is read.
-#[derive(Clone, Debug)]
-pub struct PartInfo {
-    /// Whether the upload is completed. Until then the part can be replaced.
-    pub is_completed: bool,
-    /// The ETag, without quotes. Objects from before feature level 7 have none for their parts.
-    pub etag: Option<String>,
-    /// The length of the whole part.
-    pub size: u64,
-    /// The bytes that are read. `None` means all.
-    pub span: Option<Span>,
-    /// The checksum of the part, if all of it is read.
-    pub checksum: Option<Checksum>,
-    /// The id of the version that the upload has become, in a bucket that has or had versions.
-    pub version_id: Option<VersionId>,
-    /// How the part is encrypted.
-    pub encryption: Option<ShownEncryption>,
 }
 
 /// Where a part or an annotation is, and the encryption of its object.

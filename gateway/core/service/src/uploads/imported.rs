@@ -7,8 +7,9 @@ use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
+use cairn_objects::results::ListedPart;
 
-use super::{CreateUpload, ListUploads, ListedPart, ListedUpload, Upload, list_parts};
+use super::{CreateUpload, ListUploads, ListedUpload, Upload, list_parts};
 use crate::access::{Intent, ListParameters};
 use crate::{BucketAccess, Service, attributes};
 

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use cairn_boxed::boxed;
 use cairn_model::limits;
-use cairn_objects::digest::{Algorithm, Checksum, MultipartChecksum};
+use cairn_objects::digest::{Algorithm, MultipartChecksum};
 use cairn_objects::lifecycle::Expiry;
+use cairn_objects::results::ListedPart;
 use cairn_objects::{ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
@@ -43,21 +44,6 @@ pub struct PartPage {
     pub storage_class: String,
     /// When the upload will be aborted if it is not completed.
     pub abortion: Option<Box<Expiry>>,
-}
-
-/// A stored part of an upload.
-#[derive(Clone, Debug)]
-pub struct ListedPart {
-    /// The part number.
-    pub number: u32,
-    /// The time at which the part was written.
-    pub last_modified: Timestamp,
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The length in bytes.
-    pub size: u64,
-    /// The checksum of the part.
-    pub checksum: Option<Checksum>,
 }
 
 /// Describes a part, with its checksum of this algorithm.

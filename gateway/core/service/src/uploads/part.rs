@@ -2,25 +2,14 @@
 
 use cairn_data::writer::Source;
 use cairn_objects::S3Error;
-use cairn_objects::digest::{Checksum, ObjectChecksum, Verified};
-use cairn_objects::encryption::{CustomerKey, ShownEncryption};
+use cairn_objects::digest::{ObjectChecksum, Verified};
+use cairn_objects::encryption::CustomerKey;
+use cairn_objects::results::PartOutput;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use super::Upload;
 use crate::{BucketAccess, Service, attributes, crypto};
-
-/// A part that was written.
-#[derive(Clone, Debug)]
-pub struct PartOutput {
-    /// The ETag, without quotes.
-    pub etag: String,
-    /// The checksum that the client declared. If it declared none, this is the one of the algorithm of the upload,
-    /// which the client may have left to the server.
-    pub checksum: Option<Checksum>,
-    /// How the part is encrypted.
-    pub encryption: Option<ShownEncryption>,
-}
 
 impl Service {
     /// Stores a body and makes it a part of an upload. It replaces an earlier part with the same

@@ -1,14 +1,13 @@
 //! Tests of copies and object attributes.
 
-use super::super::copy_object::{CopyObject, CopyOutput};
-use super::super::get_object_attributes::{
-    GetObjectAttributes, GetObjectAttributesOutput, PartAttributes, PartsPage, Wanted,
-};
+use super::super::copy_object::{CopyObject, render_object, render_part};
+use super::super::get_object_attributes::{GetObjectAttributes, Wanted};
 use super::super::upload_part_copy::UploadPartCopy;
 use super::*;
 use crate::digest::{Checksum, ObjectChecksum};
 use crate::error::S3Error;
 use crate::head::Head;
+use crate::results::{CopyOutput, ObjectAttributes, ObjectPart, ObjectParts};
 use crate::target::{BucketName, ObjectKey};
 use crate::testing::head;
 
@@ -116,21 +115,23 @@ fn copies_answer_with_a_document() {
         checksum: Some(ObjectChecksum::full(
             Checksum::from_base64(Algorithm::Crc32, "NhCmhg==").unwrap(),
         )),
-        source_version_id: Some("s".into()),
-        version_id: Some("v".into()),
+        source_version_id: Some(VersionId::Null),
+        version_id: Some(version()),
+        expiry: None,
+        encryption: None,
     };
     let fields = "<LastModified>2009-10-12T17:50:30.000Z</LastModified><ETag>&quot;abc&quot;</ETag>\
                   <ChecksumCRC32>NhCmhg==</ChecksumCRC32>";
-    let object = output.clone().into_object_response();
+    let object = render_object(&output);
     assert_eq!(
         body(&object),
         format!(
             "<CopyObjectResult {XMLNS}>{fields}<ChecksumType>FULL_OBJECT</ChecksumType></CopyObjectResult>"
         )
     );
-    assert_eq!(object.headers()["x-amz-copy-source-version-id"], "s");
-    assert_eq!(object.headers()["x-amz-version-id"], "v");
-    let part = output.into_part_response();
+    assert_eq!(object.headers()["x-amz-copy-source-version-id"], "null");
+    assert_eq!(object.headers()["x-amz-version-id"], VERSION);
+    let part = render_part(&output);
     assert_eq!(
         body(&part),
         format!("<CopyPartResult {XMLNS}>{fields}</CopyPartResult>")
@@ -176,8 +177,8 @@ fn attributes_are_asked_for_by_name() {
 
 fn shown(names: &str) -> Response {
     let checksum = Checksum::from_base64(Algorithm::Crc32, "NhCmhg==").unwrap();
-    GetObjectAttributesOutput {
-        input: attributes(&[("x-amz-object-attributes", names)]).unwrap(),
+    let input = attributes(&[("x-amz-object-attributes", names)]).unwrap();
+    input.render(&ObjectAttributes {
         last_modified: AT,
         etag: "abc-2".into(),
         checksum: Some(ObjectChecksum {
@@ -185,9 +186,9 @@ fn shown(names: &str) -> Response {
             kind: ChecksumType::Composite,
             parts: 2,
         }),
-        parts: Some(PartsPage {
+        parts: Some(ObjectParts {
             total: 2,
-            parts: vec![PartAttributes {
+            parts: vec![ObjectPart {
                 number: 1,
                 size: 5,
                 checksum: Some(checksum),
@@ -197,8 +198,7 @@ fn shown(names: &str) -> Response {
         storage_class: "STANDARD".into(),
         size: 11,
         version_id: None,
-    }
-    .into_response()
+    })
 }
 
 #[test]

@@ -5,12 +5,11 @@ use super::super::complete_multipart_upload::CompleteMultipartUploadOutput;
 use super::super::create_bucket::CreateBucketOutput;
 use super::super::create_multipart_upload::CreateMultipartUploadOutput;
 use super::super::delete_bucket::DeleteBucketOutput;
-use super::super::delete_object::DeleteObjectOutput;
-use super::super::delete_objects::{DeleteObjectsOutput, Deleted, Deletion};
+use super::super::delete_objects::{DeleteObjectsOutput, Deletion};
 use super::super::get_bucket_location::GetBucketLocationOutput;
-use super::super::get_object::ObjectOutput;
+use super::super::get_object::render_head;
 use super::super::head_bucket::HeadBucketOutput;
-use super::super::list_buckets::{BucketEntry, ListBucketsOutput};
+use super::super::list_buckets::ListBucketsOutput;
 use super::super::list_multipart_uploads::{
     ListMultipartUploads, ListMultipartUploadsOutput, UploadEntry,
 };
@@ -19,14 +18,16 @@ use super::super::list_object_versions::{
 };
 use super::super::list_objects::{ListObjects, ListObjectsOutput};
 use super::super::list_objects_v2::{ListObjectsV2, ListObjectsV2Output};
-use super::super::list_parts::{ListParts, ListPartsOutput, PartEntry};
-use super::super::put_object::PutObjectOutput;
-use super::super::upload_part::UploadPartOutput;
+use super::super::list_parts::{ListParts, ListPartsOutput};
 use super::*;
 use crate::digest::{Checksum, MultipartChecksum, ObjectChecksum};
 use crate::error::S3Error;
 use crate::object_headers::{ObjectHeaders, Overrides};
 use crate::range::Span;
+use crate::results::{
+    CompletedUpload, DeletedObject, ListedBucket, ListedPart, ListedVersion, ObjectInfo,
+    PartOutput, PutOutput,
+};
 use crate::testing::head;
 
 const XMLNS: &str = "xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"";
@@ -42,7 +43,7 @@ fn crc(text: &str) -> Checksum {
 fn list_buckets() {
     let response = ListBucketsOutput {
         owner: owner(),
-        buckets: vec![BucketEntry {
+        buckets: vec![ListedBucket {
             name: "bkt".into(),
             created: AT,
             region: "us-east-1".into(),
@@ -226,21 +227,21 @@ fn an_empty_token_is_echoed() {
 #[test]
 fn list_object_versions() {
     let owner = owner();
-    let version = VersionEntry::Version {
-        entry: Entry {
-            owner: Some(&owner),
-            ..entry("k")
+    let listed = |version_id, is_delete_marker| VersionEntry {
+        version: ListedVersion {
+            object: entry("k").object,
+            version_id,
+            is_latest: is_delete_marker,
+            written: AT,
+            is_imported: false,
+            source_time: None,
+            is_delete_marker,
+            hides_md5: false,
         },
-        version_id: "v1".into(),
-        is_latest: false,
-    };
-    let marker = VersionEntry::DeleteMarker {
-        key: "k",
-        version_id: "v2".into(),
-        is_latest: true,
-        last_modified: AT,
         owner: Some(&owner),
+        details: None,
     };
+    let (marker, version) = (listed(VersionId::Null, true), listed(version(), false));
     let input = ListObjectVersions::from_head(&head("GET", "/bkt?versions", &[])).unwrap();
     let response = ListObjectVersionsOutput {
         bucket: "bkt".into(),
@@ -257,34 +258,37 @@ fn list_object_versions() {
             "<ListVersionsResult {XMLNS}><Name>bkt</Name><Prefix></Prefix><KeyMarker></KeyMarker>\
              <VersionIdMarker></VersionIdMarker><NextKeyMarker>k</NextKeyMarker>\
              <NextVersionIdMarker>v1</NextVersionIdMarker><MaxKeys>1000</MaxKeys>\
-             <IsTruncated>true</IsTruncated><DeleteMarker><Key>k</Key><VersionId>v2</VersionId>\
+             <IsTruncated>true</IsTruncated><DeleteMarker><Key>k</Key><VersionId>null</VersionId>\
              <IsLatest>true</IsLatest><LastModified>2009-10-12T17:50:30.000Z</LastModified>{owner}\
-             </DeleteMarker><Version><Key>k</Key><VersionId>v1</VersionId><IsLatest>false</IsLatest>\
+             </DeleteMarker><Version><Key>k</Key><VersionId>{VERSION}</VersionId><IsLatest>false</IsLatest>\
              {CONTENTS}{owner}<StorageClass>STANDARD</StorageClass></Version></ListVersionsResult>"
         )
     );
 }
 
-fn object() -> ObjectOutput {
-    ObjectOutput {
-        headers: ObjectHeaders {
+fn object() -> ObjectInfo {
+    ObjectInfo {
+        headers: Box::new(ObjectHeaders {
             metadata: vec![("a".into(), "1".into())],
             ..ObjectHeaders::default()
-        },
-        overrides: Overrides::default(),
+        }),
         etag: "abc".into(),
         last_modified: AT,
         size: 11,
         span: None,
         checksum: None,
         parts_count: None,
+        expiry: None,
+        encryption: None,
+        digest_salt: None,
+        not_modified: false,
         version_id: None,
     }
 }
 
 #[test]
 fn a_whole_object() {
-    let response = object().into_head();
+    let response = render_head(&object(), &Overrides::default());
     assert_eq!(response.status().as_u16(), 200);
     let headers = response.headers();
     for (name, value) in [
@@ -312,15 +316,14 @@ fn a_range_of_an_object() {
         kind: ChecksumType::Composite,
         parts: 3,
     };
-    let output = ObjectOutput {
+    let output = ObjectInfo {
         span: Some(span),
         checksum: Some(checksum),
         parts_count: Some(3),
-        version_id: Some("v".into()),
+        version_id: Some(version()),
         ..object()
     };
-    assert_eq!(output.content_length(), 7);
-    let response = output.into_head();
+    let response = render_head(&output, &Overrides::default());
     assert_eq!(response.status().as_u16(), 206);
     for (name, value) in [
         ("content-range", "bytes 4-10/11"),
@@ -328,7 +331,7 @@ fn a_range_of_an_object() {
         ("x-amz-checksum-crc32", "NhCmhg==-3"),
         ("x-amz-checksum-type", "COMPOSITE"),
         ("x-amz-mp-parts-count", "3"),
-        ("x-amz-version-id", "v"),
+        ("x-amz-version-id", VERSION),
     ] {
         assert_eq!(response.headers()[name], value, "{name}");
     }
@@ -336,7 +339,11 @@ fn a_range_of_an_object() {
 
 #[test]
 fn not_modified_has_validators_only() {
-    let response = object().into_not_modified();
+    let unchanged = ObjectInfo {
+        not_modified: true,
+        ..object()
+    };
+    let response = render_head(&unchanged, &Overrides::default());
     assert_eq!(response.status().as_u16(), 304);
     assert_eq!(response.headers().len(), 2);
     assert_eq!(response.headers()["etag"], "\"abc\"");
@@ -344,49 +351,51 @@ fn not_modified_has_validators_only() {
 
 #[test]
 fn write_answers() {
-    let checksum = Some(ObjectChecksum::full(crc("NhCmhg==")));
-    let put = PutObjectOutput {
+    let checksum = ObjectChecksum::full(crc("NhCmhg=="));
+    let put = PutOutput {
         etag: "abc".into(),
         checksum,
-        version_id: Some("v".into()),
+        version_id: Some(version()),
+        expiry: None,
+        encryption: None,
     };
-    let put = put.into_response();
+    let put = put_object::render(&put);
     assert_eq!((put.status().as_u16(), put.body().len()), (200, 0));
     for (name, value) in [
         ("etag", "\"abc\""),
         ("x-amz-checksum-crc32", "NhCmhg=="),
         ("x-amz-checksum-type", "FULL_OBJECT"),
-        ("x-amz-version-id", "v"),
+        ("x-amz-version-id", VERSION),
     ] {
         assert_eq!(put.headers()[name], value, "{name}");
     }
-    let part = UploadPartOutput {
+    let part = PartOutput {
+        encryption: None,
         etag: "abc".into(),
         checksum: Some(crc("NhCmhg==")),
     };
     assert_eq!(
-        part.into_response().headers()["x-amz-checksum-crc32"],
+        upload_part::render(&part).headers()["x-amz-checksum-crc32"],
         "NhCmhg=="
     );
-    let deleted = DeleteObjectOutput {
-        delete_marker: true,
-        version_id: Some("v".into()),
+    let deleted = DeletedObject {
+        is_delete_marker: true,
+        version_id: Some(version()),
     };
-    let deleted = deleted.into_response();
+    let deleted = delete_object::render(deleted);
     assert_eq!(deleted.status().as_u16(), 204);
     assert_eq!(deleted.headers()["x-amz-delete-marker"], "true");
     assert!(
-        DeleteObjectOutput::default()
-            .into_response()
+        delete_object::render(DeletedObject::default())
             .headers()
             .is_empty()
     );
 }
 
 fn deletions(quiet: bool) -> Response {
-    let marker = Deleted {
-        delete_marker: true,
-        delete_marker_version_id: Some("m".into()),
+    let marker = DeletedObject {
+        is_delete_marker: true,
+        version_id: Some(VersionId::Null),
     };
     let result = |key: &str, outcome| Deletion {
         key: key.into(),
@@ -395,7 +404,7 @@ fn deletions(quiet: bool) -> Response {
     };
     DeleteObjectsOutput {
         results: vec![
-            result("a", Ok(Deleted::default())),
+            result("a", Ok(DeletedObject::default())),
             Deletion {
                 version_id: Some("v".into()),
                 ..result("b", Ok(marker))
@@ -416,7 +425,7 @@ fn delete_objects() {
         format!(
             "<DeleteResult {XMLNS}><Deleted><Key>a</Key></Deleted><Deleted><Key>b</Key>\
              <VersionId>v</VersionId><DeleteMarker>true</DeleteMarker>\
-             <DeleteMarkerVersionId>m</DeleteMarkerVersionId></Deleted>{error}</DeleteResult>"
+             <DeleteMarkerVersionId>null</DeleteMarkerVersionId></Deleted>{error}</DeleteResult>"
         )
     );
     assert_eq!(
@@ -456,13 +465,17 @@ fn complete_multipart_upload() {
         location: "http://h/bkt/k".into(),
         bucket: "bkt".into(),
         key: "k".into(),
-        etag: "abc-2".into(),
-        checksum: Some(ObjectChecksum {
-            checksum: crc("NhCmhg=="),
-            kind: ChecksumType::Composite,
-            parts: 2,
-        }),
-        version_id: None,
+        object: CompletedUpload {
+            etag: "abc-2".into(),
+            checksum: Some(ObjectChecksum {
+                checksum: crc("NhCmhg=="),
+                kind: ChecksumType::Composite,
+                parts: 2,
+            }),
+            version_id: None,
+            expiry: None,
+            encryption: None,
+        },
     }
     .into_response();
     assert_eq!(
@@ -478,7 +491,7 @@ fn complete_multipart_upload() {
 
 #[test]
 fn list_parts() {
-    let part = PartEntry {
+    let part = ListedPart {
         number: 7,
         last_modified: AT,
         etag: "abc".into(),
