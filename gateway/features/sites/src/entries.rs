@@ -1,4 +1,4 @@
-//! Merges received rows, in as many entries as they need.
+//! The entries with which a site changes its metadata. Received rows take as many as they need.
 
 use bytes::Bytes;
 use cairn_data::metadata::CommitError;
@@ -6,11 +6,13 @@ use cairn_data::session::Entered;
 use cairn_model::limits;
 use cairn_sites::settings::{CREATION, GUARDED};
 use cairn_wire::metadata::change_rounds::Step;
+use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
 use cairn_wire::metadata::{
-    BucketPart, ChangeRounds, MergeDelta, Reply, SharedBucket, SharedRow, SiteDelta, SiteHead,
+    BucketPart, ChangeRounds, ChangeSites, MergeDelta, Reply, SharedBucket, SharedRow, SiteDelta,
+    SiteHead,
 };
 use prost::Message as _;
 
@@ -33,6 +35,13 @@ pub(crate) async fn merge(
 pub(crate) async fn change_rounds(session: &Entered, step: Step) -> Result<Reply, CommitError> {
     let command = ChangeRounds { step: Some(step) };
     session.persist(Command::ChangeRounds(command)).await
+}
+
+pub(crate) fn of_change(change: Change) -> Command {
+    Command::ChangeSites(ChangeSites {
+        change: Some(change),
+        origin: None,
+    })
 }
 
 /// Divides rows among entries. Only the last one has the position.

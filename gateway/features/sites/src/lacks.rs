@@ -153,11 +153,6 @@ fn add_owed(bucket: &mut IncompleteBucket, owed: &OwedVersion, version: &wire::S
     });
 }
 
-/// Returns what this site keeps for the rounds of its peers.
-pub(crate) async fn holds(service: &Service) -> Result<Vec<wire::HeldForPeer>, SiteError> {
-    Ok(service.path.metadata.holds(wire::GetHolds {}).await?.holds)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,7 +13,7 @@
 //!
 //! Each module uses only its own layer and those below it. Many of them add methods to [`Exchange`], under the same rule.
 //!
-//! | Layer | Modules |
+//! | Layer | Main modules |
 //! |---|---|
 //! | Loops | `running`, `holder`, `offers`, `metrics`, `queues`, `round`, `puller`, `owed`, `audit`, `conflicts` |
 //! | Requests | `sender`, `joining`, `admission`, `leaving`, `parting`, `membership`, `sharing`, `compare`, `report` |

@@ -9,15 +9,12 @@ use cairn_model::{limits, typed};
 use cairn_objects::S3Error;
 use cairn_rpc::quic::PublicKey;
 use cairn_wire::metadata::change_sites::Change;
-use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{
-    BeginSite, BucketDefaults, ChangeSites, GetSites, Refusal, SharedMember,
-};
+use cairn_wire::metadata::{BeginSite, BucketDefaults, GetSites, Refusal, SharedMember};
 use cairn_wire::sites::Token;
 
 use crate::addresses::checked_addresses;
 use crate::bandwidth::StoredBandwidth;
-use crate::{Exchange, SiteError, documents, invitation, members, secrets, token, tuning};
+use crate::{Exchange, SiteError, documents, entries, invitation, members, secrets, token, tuning};
 
 /// Why a member cannot join once more.
 pub(crate) const WAS_A_SITE: &str = "this cluster, or the one whose directory it is a copy of, is a site already; join with a new, empty directory";
@@ -86,16 +83,10 @@ fn explained(error: CommitError) -> SiteError {
 
 impl Exchange {
     pub(crate) async fn change_sites(&self, change: Change) -> Result<(), SiteError> {
-        let command = Command::ChangeSites(ChangeSites {
-            change: Some(change),
-            origin: None,
-        });
-        self.service
-            .enter()
-            .await?
-            .propose(command)
-            .await
-            .map_err(explained)?;
+        let command = entries::of_change(change);
+        let session = self.service.enter().await?;
+        session.propose(command).await.map_err(explained)?;
+        drop(session);
         self.news.notify_one();
         self.offer_news.notify_one();
         self.read_members().await?;

@@ -3,11 +3,11 @@
 use cairn_api::sites::{Bandwidth, LostChanges, PeerReport, Report, ShadowedBucket, SiteName};
 use cairn_boxed::boxed;
 use cairn_objects::Timestamp;
-use cairn_wire::metadata::{QueuesAnswer, SharedMember, SiteBacklog};
+use cairn_wire::metadata::{GetHolds, QueuesAnswer, SharedMember, SiteBacklog};
 use cairn_wire::sites::RepairOrder;
 
 use crate::bandwidth::StoredBandwidth;
-use crate::lacks::{self, OwedList};
+use crate::lacks::OwedList;
 use crate::line_state::LineState;
 use crate::members::{self, SiteMembers};
 use crate::{Exchange, SiteError, documents, floor, orders, restrictions, tuning};
@@ -89,7 +89,8 @@ impl Exchange {
             let line = LineState::read(service, peer.member).await?;
             lines.push((peer, line, service.first_queues(peer.member).await?));
         }
-        let (mut owed, holds) = (OwedList::read(service).await?, lacks::holds(service).await?);
+        let mut owed = OwedList::read(service).await?;
+        let holds = service.path.metadata.holds(GetHolds {}).await?.holds;
         owed.follow_returns(members);
         let mut peers = Vec::new();
         for (peer, line, queues) in lines {

@@ -2,10 +2,7 @@
 
 use cairn_model::limits;
 use cairn_wire::metadata::change_sites::Change;
-use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{
-    ChangeSites, GetDelta, HeldRow, ListHeldRows, SiteProgress, SiteReturn,
-};
+use cairn_wire::metadata::{GetDelta, HeldRow, ListHeldRows, SiteProgress, SiteReturn};
 use futures_util::future::try_join_all;
 use prost::Message as _;
 
@@ -66,13 +63,8 @@ async fn check_page(
         is_checked: page.next.is_empty(),
         after: page.next,
     };
-    let change = Some(Change::Checked(reached));
-    session
-        .persist(Command::ChangeSites(ChangeSites {
-            change,
-            origin: None,
-        }))
-        .await?;
+    let command = entries::of_change(Change::Checked(reached));
+    session.persist(command).await?;
     Ok(())
 }
 

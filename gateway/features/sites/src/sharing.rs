@@ -6,11 +6,10 @@ use cairn_data::metadata::CommitError;
 use cairn_model::{limits, typed};
 use cairn_objects::S3Error;
 use cairn_wire::metadata::change_sites::Change;
-use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{Bucket, BucketDefaults, ChangeSites, GetBucket, Refusal};
+use cairn_wire::metadata::{Bucket, BucketDefaults, GetBucket, Refusal};
 
 use crate::members::SiteMembers;
-use crate::{Exchange, SiteError};
+use crate::{Exchange, SiteError, entries};
 
 impl SiteMembers {
     pub(crate) fn defaults(&self) -> BucketDefaults {
@@ -124,16 +123,9 @@ impl Exchange {
     }
 
     async fn change_sharing(&self, change: Change) -> Result<(), SiteError> {
-        let command = Command::ChangeSites(ChangeSites {
-            change: Some(change),
-            origin: None,
-        });
-        self.service
-            .enter()
-            .await?
-            .propose(command)
-            .await
-            .map_err(explained)?;
+        let command = entries::of_change(change);
+        let session = self.service.enter().await?;
+        session.propose(command).await.map_err(explained)?;
         Ok(())
     }
 }
