@@ -12,7 +12,7 @@
 //!
 //! Each module uses only its own layer and those below it:
 //!
-//! | Layer | Modules |
+//! | Layer | Main modules |
 //! |---|---|
 //! | Commands | `archive`, `writer`, `prune`, `verify`, `locking`, `finder`, `row_view`, `backup` |
 //! | Steps | `damage`, `union`, `fetcher`, `locator`, `packer`, `index`, `inventory`, `locks`, `lease`, `retention`, `sample` |
