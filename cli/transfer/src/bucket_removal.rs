@@ -119,7 +119,7 @@ impl TransferRun<'_> {
     /// Sends DeleteBucket. A dry run only asks for the permission, because the bucket can become empty at any time.
     fn delete_bucket(&self, whole: &ObjectName) -> Result<()> {
         if self.is_dry {
-            return self.check_permission("s3:DeleteBucket", whole);
+            return self.forecast.check_permission("s3:DeleteBucket", whole);
         }
         let path = format!("/{}", escaped(&whole.bucket));
         self.store

@@ -18,9 +18,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::store::{DeletionTarget, NO_HEADERS};
-use crate::{
-    BucketVersioning, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped, workers,
-};
+use crate::{BucketVersioning, ObjectName, RemoteStore, Result, TransferError, escaped, workers};
 
 /// The run can do without these answers, so it does not wait long for them.
 const ATTEMPTS: u32 = 2;
@@ -29,8 +27,8 @@ const ATTEMPTS: u32 = 2;
 type JobFailures = BTreeMap<(String, Option<String>), String>;
 
 /// What a dry run has learnt so far.
-#[derive(Default)]
-pub(crate) struct Forecast {
+pub(crate) struct Forecast<'a> {
+    store: &'a RemoteStore<'a>,
     /// Whether a question about permissions got no answer, as with other stores.
     lacks_permissions: AtomicBool,
     writes: Mutex<PlannedWrites>,
@@ -125,10 +123,18 @@ impl RemoteStore<'_> {
     }
 }
 
-impl TransferRun<'_> {
+impl<'a> Forecast<'a> {
+    pub(crate) fn new(store: &'a RemoteStore<'a>) -> Self {
+        Self {
+            store,
+            lacks_permissions: AtomicBool::default(),
+            writes: Mutex::default(),
+        }
+    }
+
     /// Fails if the store says that it denies an action on an object, or on a bucket if the key is empty.
     pub(crate) fn check_permission(&self, action: &str, object: &ObjectName) -> Result<()> {
-        let is_unknown = &self.forecast.lacks_permissions;
+        let is_unknown = &self.lacks_permissions;
         if is_unknown.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -174,7 +180,7 @@ impl TransferRun<'_> {
 
     /// Counts an upload of a dry run for [`Self::check_quotas`].
     pub(crate) fn plan_write(&self, size: u64, replaced: Replaced) {
-        let mut writes = lock(&self.forecast.writes);
+        let mut writes = lock(&self.writes);
         writes.objects += 1;
         writes.bytes += size;
         match replaced {
@@ -189,7 +195,7 @@ impl TransferRun<'_> {
 
     /// Fails if the uploads of a dry run would exceed a quota, in whichever order they arrive.
     pub(crate) fn check_quotas(&self, bucket: &str) -> Result<()> {
-        let writes = *lock(&self.forecast.writes);
+        let writes = *lock(&self.writes);
         if writes.objects == 0 {
             return Ok(());
         }

@@ -110,7 +110,7 @@ impl TransferRun<'_> {
                 object: object.clone(),
                 version_id: version_id.map(str::to_owned),
             };
-            if let Some(refusal) = self.foresee_deletions(&[target])?.pop().flatten() {
+            if let Some(refusal) = self.forecast.foresee_deletions(&[target])?.pop().flatten() {
                 return Err(TransferError::new(object, refusal));
             }
         }
@@ -189,7 +189,10 @@ impl TransferRun<'_> {
         targets: &'t [DeletionTarget],
     ) -> Result<Vec<&'t DeletionTarget>> {
         let mut allowed = Vec::new();
-        for (target, refusal) in targets.iter().zip(self.foresee_deletions(targets)?) {
+        for (target, refusal) in targets
+            .iter()
+            .zip(self.forecast.foresee_deletions(targets)?)
+        {
             match refusal {
                 Some(refusal) => self.progress.fail(&TransferError::new(target, refusal)),
                 None => allowed.push(target),

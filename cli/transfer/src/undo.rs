@@ -100,7 +100,7 @@ impl TransferRun<'_> {
         if_latest: Option<String>,
     ) -> Result<()> {
         if self.is_dry {
-            self.check_permission("s3:PutObject", object)?;
+            self.forecast.check_permission("s3:PutObject", object)?;
         } else {
             let restore = json!(VersionRestore {
                 key: object.key.clone(),
