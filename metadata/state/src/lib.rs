@@ -13,6 +13,7 @@
 pub mod apply;
 pub mod audit;
 pub mod query;
+mod sites;
 // The unit tests include the source of their helpers. As a dependency, the helpers would use a second copy of this crate.
 #[cfg(test)]
 extern crate self as cairn_state;

@@ -23,6 +23,7 @@ use crate::keyspace::master_key::{MasterKeyKey, MasterKeyRow};
 use crate::keyspace::missing::RepairKey;
 use crate::keyspace::session::SessionKey;
 use crate::keyspace::user::AccountKey;
+use crate::sites::query as sites;
 
 mod annotations;
 pub(crate) mod bucket_snapshots;
@@ -46,8 +47,6 @@ mod recodings;
 mod replication;
 pub(crate) mod retention;
 mod rows;
-mod sites;
-mod store_names;
 mod uploads;
 mod usage;
 mod users;
@@ -56,11 +55,11 @@ mod version_rows;
 mod versions;
 mod waiting;
 
+pub use crate::sites::query::site_work;
 use bucket_snapshots as snapshots;
 pub use disk_counters::disk_counter;
-pub(crate) use rows::Rows;
-use rows::{bucket, is_empty, page_size, second};
-pub use sites::site_work;
+pub(crate) use rows::{Rows, page_size};
+use rows::{bucket, is_empty, second};
 pub use usage::Uncounted;
 
 /// Why a query has no answer.
@@ -123,7 +122,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::GetRound(query) => Kind::Round(sites::rounds::round(view, &query)?),
         Asked::ListOwed(query) => Kind::Owed(sites::rounds::owed(view, &query)?),
         Asked::GetHolds(_) => Kind::Holds(sites::rounds::holds(view)?),
-        Asked::ListStoreNames(query) => Kind::StoreNames(store_names::page(&rows, &query)?),
+        Asked::ListStoreNames(query) => Kind::StoreNames(sites::store_names::page(&rows, &query)?),
         Asked::GetUsage(query) => Kind::Usage(usage::get(&rows, query)?),
         Asked::ListUsage(query) => Kind::UsagePage(usage::list(&rows, &query)?),
         Asked::ListObjects(query) => Kind::List(list_objects(&rows, &query)?),

@@ -12,9 +12,10 @@ use cairn_wire::metadata::{
 };
 
 use super::users::is_sealed_secret;
-use super::{Context, Stop, Transaction, changes, malformed, refuse, sites, stamps};
+use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
 use crate::keyspace::deletion;
 use crate::keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
+use crate::sites;
 
 /// The kind of the records of users.
 const USER_KIND: u8 = 1;

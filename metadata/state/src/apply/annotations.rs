@@ -26,10 +26,11 @@ use super::usage::Delta;
 use super::versions::Found;
 use super::{
     ApplyError, Context, Stop, Transaction, buckets, changes, locks, malformed, manifests, objects,
-    refuse, sites, stamps, usage, versions,
+    refuse, stamps, usage, versions,
 };
 use crate::keyspace::annotation::{self, AnnotationKey, AnnotationRow};
 use crate::keyspace::object::ObjectRow;
+use crate::sites;
 
 /// The reply to a command that must be sent again, because it has only copied shared annotations.
 const UNFINISHED: u64 = 1;
@@ -101,7 +102,7 @@ pub(super) fn put(
 
 /// Replaces or deletes an annotation as another site has done. `record` names it. Returns whether that is done, which it is
 /// not while shared annotations are being copied.
-pub(super) fn receive(
+pub(crate) fn receive(
     txn: &mut Transaction<'_>,
     context: &Context,
     (bucket, key, found): (Bucket, &[u8], Found),

@@ -16,8 +16,7 @@ use cairn_wire::metadata::{
 
 use super::versions::Found;
 use super::{
-    ApplyError, Context, Stop, Transaction, buckets, changes, jobs, malformed, refuse, sites,
-    stamps,
+    ApplyError, Context, Stop, Transaction, buckets, changes, jobs, malformed, refuse, stamps,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
@@ -25,6 +24,7 @@ use crate::keyspace::bucket_snapshot::BucketSnapshotKey;
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::usage::BucketUsageKey;
 use crate::keyspace::version::VersionKey;
+use crate::sites;
 
 /// Creates a snapshot. It reads no version.
 pub(super) fn create(
@@ -99,14 +99,14 @@ pub(super) fn delete(
     Ok(Reply::default())
 }
 
-pub(super) fn check_name(bucket: &str, name: &str) -> Result<(), Stop> {
+pub(crate) fn check_name(bucket: &str, name: &str) -> Result<(), Stop> {
     BucketSnapshotAlias { bucket, name }
         .check()
         .or_else(|_| malformed("the name of a snapshot"))
 }
 
 /// The record of a change of a snapshot.
-pub(super) fn record(event: ChangeEvent, bucket: u64, row: &BucketSnapshot) -> ChangeRecord {
+pub(crate) fn record(event: ChangeEvent, bucket: u64, row: &BucketSnapshot) -> ChangeRecord {
     ChangeRecord {
         event: event.into(),
         bucket,
@@ -118,25 +118,25 @@ pub(super) fn record(event: ChangeEvent, bucket: u64, row: &BucketSnapshot) -> C
 }
 
 /// Writes the row of a snapshot that its bucket counts already.
-pub(super) fn save(txn: &mut Transaction<'_>, bucket: u64, row: &BucketSnapshot) {
+pub(crate) fn save(txn: &mut Transaction<'_>, bucket: u64, row: &BucketSnapshot) {
     txn.put(&BucketSnapshotKey::of(bucket, row), row);
     txn.borders = None;
 }
 
-pub(super) fn insert(txn: &mut Transaction<'_>, mut bucket: Bucket, row: &BucketSnapshot) {
+pub(crate) fn insert(txn: &mut Transaction<'_>, mut bucket: Bucket, row: &BucketSnapshot) {
     save(txn, bucket.id, row);
     bucket.snapshots += 1;
     txn.put(&BucketKey(bucket.id), &bucket);
 }
 
-pub(super) fn remove(txn: &mut Transaction<'_>, mut bucket: Bucket, row: &BucketSnapshot) {
+pub(crate) fn remove(txn: &mut Transaction<'_>, mut bucket: Bucket, row: &BucketSnapshot) {
     txn.delete(&BucketSnapshotKey::of(bucket.id, row));
     txn.borders = None;
     bucket.snapshots = bucket.snapshots.saturating_sub(1);
     txn.put(&BucketKey(bucket.id), &bucket);
 }
 
-pub(super) fn rows(
+pub(crate) fn rows(
     txn: &Transaction<'_>,
     bucket: u64,
     most: usize,
@@ -146,7 +146,7 @@ pub(super) fn rows(
 }
 
 /// Up to `most` snapshots that hold a stored version.
-pub(super) fn holders(
+pub(crate) fn holders(
     txn: &mut Transaction<'_>,
     bucket: &Bucket,
     key: &[u8],
@@ -187,7 +187,7 @@ pub(super) fn check_removal(
 }
 
 /// Refuses the command if the bucket has snapshots.
-pub(super) fn require_none(txn: &Transaction<'_>, bucket: &Bucket) -> Result<(), Stop> {
+pub(crate) fn require_none(txn: &Transaction<'_>, bucket: &Bucket) -> Result<(), Stop> {
     if bucket.snapshots == 0 {
         return Ok(());
     }

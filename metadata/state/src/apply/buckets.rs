@@ -8,7 +8,7 @@ use cairn_wire::metadata::{
 
 use super::{
     Context, Stop, Transaction, bucket_snapshots, changes, locks, malformed, refuse, replication,
-    settings, sites, stamps, usage, versions,
+    settings, stamps, usage, versions,
 };
 use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketNameRow, DeadBucketKey};
 use crate::keyspace::object::ObjectKey;
@@ -17,6 +17,7 @@ use crate::keyspace::usage::BucketUsageKey;
 use crate::keyspace::user::AccountKey;
 use crate::keyspace::version::VersionKey;
 use crate::keyspace::{Present, deletion};
+use crate::sites;
 
 /// Creates a bucket in the deduplication domain of its owner. If the name is taken, `detail` of the
 /// refusal names the owner.
@@ -89,7 +90,7 @@ pub(super) fn reserve(
 }
 
 /// Like [`reserve`], but does not take the name.
-pub(super) fn reserve_id(
+pub(crate) fn reserve_id(
     txn: &mut Transaction<'_>,
     context: &Context,
     name: String,
@@ -152,7 +153,7 @@ pub(super) fn delete(
 }
 
 /// Whether a bucket has versions, delete markers or snapshots.
-pub(super) fn has_content(txn: &Transaction<'_>, id: u64) -> Result<bool, Stop> {
+pub(crate) fn has_content(txn: &Transaction<'_>, id: u64) -> Result<bool, Stop> {
     if txn
         .get(&BucketKey(id))?
         .is_some_and(|bucket| bucket.snapshots > 0)
@@ -165,7 +166,7 @@ pub(super) fn has_content(txn: &Transaction<'_>, id: u64) -> Result<bool, Stop> 
 }
 
 /// Deletes the rows of a bucket without versions.
-pub(super) fn remove(
+pub(crate) fn remove(
     txn: &mut Transaction<'_>,
     context: &Context,
     id: u64,
@@ -221,7 +222,7 @@ pub(super) fn forget(txn: &mut Transaction<'_>, command: &ForgetBucket) -> Resul
 }
 
 /// The bucket with this id.
-pub(super) fn require(txn: &Transaction<'_>, id: u64) -> Result<Bucket, Stop> {
+pub(crate) fn require(txn: &Transaction<'_>, id: u64) -> Result<Bucket, Stop> {
     match txn.get(&BucketKey(id))? {
         Some(bucket) => Ok(bucket),
         None => refuse(Refusal::NoSuchBucket),

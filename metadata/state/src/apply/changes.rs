@@ -14,14 +14,15 @@ use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, Origin, PutReader, Refusal, Reply, TrimChanges,
 };
 
-use super::{Context, Stop, Transaction, malformed, refuse, sites, targets, versions};
+use super::{Context, Stop, Transaction, malformed, refuse, targets, versions};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::{ChangeKey, ReaderKey, ReaderRow, TrimmedKey, TrimmedRow};
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::usage::{BucketUsageKey, UsageRow};
+use crate::sites;
 
 /// The record of a change of an object. `row` is the version that was written, changed or deleted.
-pub(super) fn of_object(
+pub(crate) fn of_object(
     event: ChangeEvent,
     bucket: &Bucket,
     key: &[u8],
@@ -42,7 +43,7 @@ pub(super) fn of_object(
 }
 
 /// The record of a change of a bucket.
-pub(super) fn of_bucket(event: ChangeEvent, bucket: &Bucket) -> ChangeRecord {
+pub(crate) fn of_bucket(event: ChangeEvent, bucket: &Bucket) -> ChangeRecord {
     ChangeRecord {
         event: event.into(),
         bucket: bucket.id,
@@ -118,7 +119,7 @@ pub(super) fn log_administration(
 }
 
 /// Logs a change under the row version that it has drawn.
-pub(super) fn log_at(
+pub(crate) fn log_at(
     txn: &mut Transaction<'_>,
     context: &Context,
     position: RowVersion,

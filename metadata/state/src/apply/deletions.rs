@@ -11,8 +11,9 @@ use super::usage::Delta;
 use super::versions::{Deletion, Found, NewMarker};
 use super::{
     Context, Stop, Transaction, bucket_snapshots, buckets, changes, conditions, imports, locks,
-    malformed, objects, sites, targets, usage, versions,
+    malformed, objects, targets, usage, versions,
 };
+use crate::sites;
 
 /// Deletes keys. Deleting a missing key succeeds.
 ///
@@ -42,7 +43,7 @@ pub(super) fn delete(
 }
 
 /// The cause of a deletion, and how the change log shows it.
-pub(super) struct Cause<'a> {
+pub(crate) struct Cause<'a> {
     pub(super) origin: Option<&'a Origin>,
     /// Whether a retention in governance mode protects no version that is deleted by its id.
     pub(super) bypass_governance: bool,
@@ -70,7 +71,7 @@ impl<'a> Cause<'a> {
         attributes
     }
 
-    pub(super) fn of_client(origin: Option<&'a Origin>) -> Self {
+    pub(crate) fn of_client(origin: Option<&'a Origin>) -> Self {
         Self {
             origin,
             bypass_governance: false,
@@ -250,7 +251,7 @@ fn delete_version(
 }
 
 /// Deletes a version for good, unless a lock or a snapshot protects it. The caller completes the deletion.
-pub(super) fn remove_version(
+pub(crate) fn remove_version(
     txn: &mut Transaction<'_>,
     context: &Context,
     bucket: &Bucket,

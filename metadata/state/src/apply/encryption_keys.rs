@@ -18,9 +18,10 @@ use cairn_wire::metadata::{
     Reply,
 };
 
-use super::{Context, Stop, Transaction, changes, clock, malformed, refuse, sites};
+use super::{Context, Stop, Transaction, changes, clock, malformed, refuse};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
+use crate::sites;
 
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
 

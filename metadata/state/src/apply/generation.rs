@@ -22,14 +22,13 @@ use cairn_wire::metadata::{
     BumpGeneration, ChangeEvent, ChangeRecord, LiftFreeze, Refusal, ReleaseRestore, Reply, Role,
 };
 
-use super::{
-    Context, Stop, Transaction, changes, checks, cluster, malformed, refuse, rollbacks, sites,
-};
+use super::{Context, Stop, Transaction, changes, checks, cluster, malformed, refuse, rollbacks};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
 use crate::keyspace::node::NodeKey;
 use crate::keyspace::partition::PartitionKey;
 use crate::keyspace::session::{SessionKey, SessionRow};
+use crate::sites;
 
 /// Begins a new generation.
 pub(super) fn bump(
@@ -73,7 +72,7 @@ pub(super) fn bump(
 
 /// The new number of the site. Row versions of the abandoned history have the old one, so that none of them is assigned
 /// again.
-pub(super) fn other_site(old: u32, drawn: u32) -> Result<u32, Stop> {
+pub(crate) fn other_site(old: u32, drawn: u32) -> Result<u32, Stop> {
     let site = cluster::checked_site(drawn)?;
     if site == old {
         Ok(site % TimedVersion::SITE_MAX + 1)

@@ -40,7 +40,7 @@ pub(super) fn record_source(context: &Context, attributes: &mut Attributes) {
 }
 
 /// Drops the fields that voters of older builds do not know.
-pub(super) fn drop_later_fields(context: &Context, attributes: &mut Attributes) {
+pub(crate) fn drop_later_fields(context: &Context, attributes: &mut Attributes) {
     let cluster = context.cluster.as_ref();
     if !cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SOURCE_TIMES)) {
         (attributes.source_ms, attributes.recovered) = (0, false);

@@ -20,7 +20,7 @@ const DAYS_PER_YEAR: u64 = 365;
 
 /// Refuses the deletion of a version that a legal hold or a retention protects. With `bypass`, a
 /// retention in governance mode protects nothing.
-pub(super) fn check_removal(
+pub(crate) fn check_removal(
     txn: &Transaction<'_>,
     context: &Context,
     row: &ObjectRow,

@@ -38,7 +38,7 @@ pub(super) fn attach(
 
 /// Whether a content of another site has its references yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum References {
+pub(crate) enum References {
     /// It names chunks and staged pages, as in the command of a client.
     New,
     /// A row that has waited for its round holds them.
@@ -46,7 +46,7 @@ pub(super) enum References {
 }
 
 /// Like [`attach`], for a version of another site. Its pages were staged for no bucket, and can list parts.
-pub(super) fn attach_received(
+pub(crate) fn attach_received(
     txn: &mut Transaction<'_>,
     context: &Context,
     domain: u64,
@@ -73,7 +73,7 @@ pub(super) fn attach_received(
 }
 
 /// The length of a content before its encryption, unless the bytes are stored in the metadata.
-pub(super) fn length_in_chunks(content: &Content) -> Option<u64> {
+pub(crate) fn length_in_chunks(content: &Content) -> Option<u64> {
     Some(match content.place.as_ref()? {
         Place::Inline(_) => return None,
         Place::PartPages(list) => list.length,
@@ -319,7 +319,7 @@ pub(super) fn stamp_here(context: &Context, bytes: &[u8]) -> Result<Incarnation,
     }
 }
 
-pub(super) fn stored_stamp(bytes: &[u8]) -> Result<[u8; 16], Stop> {
+pub(crate) fn stored_stamp(bytes: &[u8]) -> Result<[u8; 16], Stop> {
     bytes.try_into().map_err(|_| {
         Stop::Halt(super::ApplyError::Inconsistent(
             "a stored stamp is not 16 bytes",
@@ -336,7 +336,7 @@ pub(super) fn is_shared(txn: &Transaction<'_>, content: Option<&Content>) -> Res
 }
 
 /// The identifier of the manifest, unless the bytes are stored in the metadata.
-pub(super) fn manifest_of(content: &Content) -> Option<&[u8]> {
+pub(crate) fn manifest_of(content: &Content) -> Option<&[u8]> {
     match content.place.as_ref()? {
         Place::Inline(_) => None,
         Place::Extents(list) => Some(&list.manifest),
@@ -347,7 +347,7 @@ pub(super) fn manifest_of(content: &Content) -> Option<&[u8]> {
 
 /// Counts one more row that shares this content. This must come before any row with the same
 /// content is released, since the last release also releases the chunks.
-pub(super) fn share(txn: &mut Transaction<'_>, content: &Content) -> Result<(), Stop> {
+pub(crate) fn share(txn: &mut Transaction<'_>, content: &Content) -> Result<(), Stop> {
     let Some(manifest) = manifest_of(content) else {
         return Ok(());
     };
@@ -355,7 +355,7 @@ pub(super) fn share(txn: &mut Transaction<'_>, content: &Content) -> Result<(), 
 }
 
 /// Counts one more row that shares this manifest.
-pub(super) fn share_manifest(txn: &mut Transaction<'_>, manifest: &[u8]) -> Result<(), Stop> {
+pub(crate) fn share_manifest(txn: &mut Transaction<'_>, manifest: &[u8]) -> Result<(), Stop> {
     let key = ManifestKey(stored_stamp(manifest)?);
     let refs = txn.get(&key)?.map_or(1, |row| row.refs);
     txn.put(&key, &ManifestRow { refs: refs + 1 });
@@ -368,7 +368,7 @@ pub(super) fn has_several_rows(txn: &Transaction<'_>, manifest: &[u8]) -> Result
 }
 
 /// Releases the content of a removed row. It changes at most `ROW_EXTENTS_MAX` chunk rows.
-pub(super) fn release(
+pub(crate) fn release(
     txn: &mut Transaction<'_>,
     domain: u64,
     content: &Content,
@@ -424,7 +424,7 @@ pub(super) fn queue_release(
 
 /// Releases the manifest of annotations that a removed row names. Later entries release the
 /// annotations, a bounded number each.
-pub(super) fn release_annotations(
+pub(crate) fn release_annotations(
     txn: &mut Transaction<'_>,
     domain: u64,
     manifest: &[u8],

@@ -17,9 +17,10 @@ use super::versions::Change;
 use super::{
     ApplyError, Context, Stop, Transaction, accounts, annotations, buckets, changes,
     class_assignment, conditions, encryption_keys, imports, locks, malformed, manifests, refuse,
-    sites, targets, usage, versions,
+    targets, usage, versions,
 };
 use crate::keyspace::object::{InlineKey, InlineRow, ObjectKey, ObjectRow};
+use crate::sites;
 
 /// Commits an object.
 pub(super) fn put(
@@ -79,7 +80,7 @@ pub(super) fn put(
 }
 
 /// The digest of a content as it is stored. Clusters below the level of stamps store none.
-pub(super) fn digest(context: &Context, digest: Bytes) -> Result<Bytes, Stop> {
+pub(crate) fn digest(context: &Context, digest: Bytes) -> Result<Bytes, Stop> {
     let has_kind = || DigestKind::parse(StoredDigest::split(&digest).kind).is_some();
     match digest.len() {
         _ if !context.has_stamps() => Ok(Bytes::new()),
@@ -114,7 +115,7 @@ pub(super) fn owner(context: &Context, bucket: &Bucket, owner: String) -> String
 }
 
 /// Refuses a body in clear text for an encrypted object, and an encrypted one for an object without a key.
-pub(super) fn check_encrypted(
+pub(crate) fn check_encrypted(
     content: &Content,
     attributes: Option<&Attributes>,
 ) -> Result<(), Stop> {
@@ -128,7 +129,7 @@ pub(super) fn check_encrypted(
 
 /// Returns the attributes as they are stored. Builds without access control do not store lists, builds
 /// without versions store neither tags nor locks, and builds without encryption store no keys.
-pub(super) fn attributes(
+pub(crate) fn attributes(
     context: &Context,
     attributes: Option<Attributes>,
 ) -> Result<Option<Attributes>, Stop> {
@@ -329,7 +330,7 @@ pub(super) fn replace(
 }
 
 /// Gives the bytes of a small object a row of their own. Returns the content for the row of the version.
-pub(super) fn store_inline(
+pub(crate) fn store_inline(
     txn: &mut Transaction<'_>,
     version: RowVersion,
     content: Option<Content>,
@@ -372,7 +373,7 @@ pub(super) fn release(
 }
 
 /// The content of a version, with its bytes if they are stored in the metadata.
-pub(super) fn content(txn: &Transaction<'_>, row: &ObjectRow) -> Result<Option<Content>, Stop> {
+pub(crate) fn content(txn: &Transaction<'_>, row: &ObjectRow) -> Result<Option<Content>, Stop> {
     let Some(inline) = row.inline()? else {
         return Ok(row.content.clone());
     };
@@ -386,7 +387,7 @@ pub(super) fn content(txn: &Transaction<'_>, row: &ObjectRow) -> Result<Option<C
 }
 
 /// The newest version of a key, or `None` if that is a delete marker.
-pub(super) fn current(
+pub(crate) fn current(
     txn: &Transaction<'_>,
     bucket: u64,
     key: &[u8],

@@ -87,7 +87,7 @@ fn class_of(attributes: Option<&Attributes>) -> &str {
 }
 
 /// Whether content that was written for one storage class has another coding than a second class asks for.
-pub(super) fn differ(
+pub(crate) fn differ(
     context: &Context,
     content: Option<&Content>,
     before: &str,
@@ -129,7 +129,7 @@ fn has_coding(coding: PoolCoding, wanted: Option<PoolCoding>) -> bool {
 }
 
 /// Notes that the chunks of a version have to be looked at, and perhaps written again.
-pub(super) fn note(txn: &mut Transaction<'_>, bucket: u64, key: &[u8], version: &[u8]) {
+pub(crate) fn note(txn: &mut Transaction<'_>, bucket: u64, key: &[u8], version: &[u8]) {
     if let Some(version) = RowVersion::from_bytes(version) {
         let key = key.to_vec();
         let key = RecodingKey {

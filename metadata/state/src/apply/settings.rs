@@ -10,10 +10,10 @@ use cairn_wire::metadata::{
 };
 
 use super::{
-    Context, Stop, Transaction, buckets, changes, imports, malformed, objects, refuse, sites,
-    stamps,
+    Context, Stop, Transaction, buckets, changes, imports, malformed, objects, refuse, stamps,
 };
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey, BucketSettingRow};
+use crate::sites;
 
 /// Whether the cluster has reached the level of settings. Below it, the commands have the outcome
 /// that builds without settings give them.
@@ -121,7 +121,7 @@ fn store(
     Ok(())
 }
 
-pub(super) fn key(bucket: u64, kind: u32) -> Result<BucketSettingKey, Stop> {
+pub(crate) fn key(bucket: u64, kind: u32) -> Result<BucketSettingKey, Stop> {
     match u8::try_from(kind) {
         Ok(kind @ 1..) if usize::from(kind) <= limits::BUCKET_SETTINGS_MAX => {
             Ok(BucketSettingKey { bucket, kind })
@@ -131,7 +131,7 @@ pub(super) fn key(bucket: u64, kind: u32) -> Result<BucketSettingKey, Stop> {
 }
 
 /// Writes the changed row of a bucket with a new revision of its settings, and returns the revision.
-pub(super) fn revise(
+pub(crate) fn revise(
     txn: &mut Transaction<'_>,
     context: &Context,
     mut bucket: Bucket,

@@ -18,7 +18,7 @@ use crate::keyspace::user::AccountRow;
 
 /// An attribute of a version that can change after its creation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Part {
+pub(crate) enum Part {
     Tags,
     Acl,
     Retention,
@@ -28,7 +28,7 @@ pub(super) enum Part {
 }
 
 /// A stamp as rows store it. Below the level of stamps there is none.
-pub(super) fn stored(stamp: Option<RowVersion>) -> Bytes {
+pub(crate) fn stored(stamp: Option<RowVersion>) -> Bytes {
     stamp.map_or_else(Bytes::new, |stamp| {
         Bytes::copy_from_slice(&stamp.to_bytes())
     })

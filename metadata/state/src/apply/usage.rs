@@ -25,7 +25,7 @@ use crate::keyspace::user::AccountKey;
 
 /// The difference that an entry makes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Delta {
+pub(crate) struct Delta {
     /// Keys without a delete marker as their newest version.
     pub(super) objects: i64,
     versions: i64,
@@ -37,7 +37,7 @@ pub(super) struct Delta {
 
 impl Delta {
     /// The difference that a row of another site makes. Refusing it for a quota would leave the sites different.
-    pub(super) fn unlimited() -> Self {
+    pub(crate) fn unlimited() -> Self {
         Self {
             is_unlimited: true,
             ..Self::default()
@@ -45,12 +45,12 @@ impl Delta {
     }
 
     /// Counts a new version or delete marker.
-    pub(super) fn add(&mut self, row: &ObjectRow) {
+    pub(crate) fn add(&mut self, row: &ObjectRow) {
         self.count(row, 1);
     }
 
     /// Counts a version or delete marker that is deleted.
-    pub(super) fn remove(&mut self, row: &ObjectRow) {
+    pub(crate) fn remove(&mut self, row: &ObjectRow) {
         self.count(row, -1);
     }
 
@@ -89,7 +89,7 @@ impl Delta {
 /// Adds the difference that a change of one key makes to the counters of the bucket and its account.
 ///
 /// The command is refused if it exceeds a quota.
-pub(super) fn record(
+pub(crate) fn record(
     txn: &mut Transaction<'_>,
     context: &Context,
     bucket: &Bucket,
@@ -201,7 +201,7 @@ pub(super) fn begin(txn: &mut Transaction<'_>, bucket: u64) {
 }
 
 /// The counters of a bucket. The command is refused if they do not include all its objects yet.
-pub(super) fn require_counted(txn: &Transaction<'_>, bucket: u64) -> Result<UsageRow, Stop> {
+pub(crate) fn require_counted(txn: &Transaction<'_>, bucket: u64) -> Result<UsageRow, Stop> {
     match txn.get(&BucketUsageKey(bucket))? {
         Some(row) if !row.counting => Ok(row),
         _ => {

@@ -6,11 +6,12 @@ use cairn_wire::metadata::{
     ChangeEvent, ChangeRecord, Origin, PutUser, Refusal, RemoveUser, Reply, User,
 };
 
-use super::{Context, Stop, Transaction, changes, malformed, refuse, sites, stamps};
+use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::deletion::{self, AccountNumberKey, AccountNumberRow};
 use crate::keyspace::user::{AccountKey, AccountRow, UserKey};
+use crate::sites;
 
 /// Adds or replaces a user. An account id always keeps its deduplication domain, and an access key
 /// belongs to one account only.
@@ -129,7 +130,7 @@ fn draw_number(txn: &mut Transaction<'_>, user: &User) -> Result<u64, Stop> {
 }
 
 /// Gives an account the number that it would get at a site, because a store that this one joins has its present one.
-pub(super) fn renumber(
+pub(crate) fn renumber(
     txn: &mut Transaction<'_>,
     context: &Context,
     id: String,
@@ -209,7 +210,7 @@ fn check_sealed(user: &User) -> Result<(), Stop> {
 }
 
 /// Whether these bytes can be an encrypted secret key, by their length.
-pub(super) fn is_sealed_secret(sealed: &[u8]) -> bool {
+pub(crate) fn is_sealed_secret(sealed: &[u8]) -> bool {
     let secret = sealed.len().checked_sub(limits::SEALED_SECRET_OVERHEAD);
     let lengths = limits::SECRET_KEY_LEN_MIN..=limits::SECRET_KEY_LEN_MAX;
     secret.is_some_and(|secret| lengths.contains(&secret))

@@ -27,11 +27,12 @@ use super::stamps::Part;
 use super::usage::Delta;
 use super::{
     ApplyError, Context, Stop, Transaction, bucket_snapshots, buckets, changes, locks, malformed,
-    objects, refuse, replication, settings, sites, stamps, usage,
+    objects, refuse, replication, settings, stamps, usage,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::version::{NullVersionKey, NullVersionRow, VersionKey};
+use crate::sites;
 
 /// Whether the cluster has reached the level of versions. Below it, the commands have the outcome
 /// that builds without versions give them.
@@ -82,15 +83,15 @@ pub(super) struct Change<'a> {
 }
 
 /// A stored version of a key.
-pub(super) struct Found {
+pub(crate) struct Found {
     /// Its row.
-    pub(super) row: ObjectRow,
+    pub(crate) row: ObjectRow,
     /// Whether that is the `0x30` row.
     is_newest: bool,
 }
 
 /// The version of a key with this row version, whether it has an id or is the null version.
-pub(super) fn find(
+pub(crate) fn find(
     txn: &Transaction<'_>,
     bucket: u64,
     key: &[u8],
@@ -105,7 +106,7 @@ pub(super) fn find(
 }
 
 /// The null version of a key.
-pub(super) fn find_null(
+pub(crate) fn find_null(
     txn: &Transaction<'_>,
     bucket: u64,
     key: &[u8],
@@ -164,7 +165,7 @@ pub(super) fn require(
 
 impl Found {
     /// The version in a `0x30` row.
-    pub(super) fn newest(row: ObjectRow) -> Self {
+    pub(crate) fn newest(row: ObjectRow) -> Self {
         Self {
             row,
             is_newest: true,
@@ -172,12 +173,12 @@ impl Found {
     }
 
     /// Whether the version is the newest one of its key, and no delete marker.
-    pub(super) fn is_newest(&self) -> bool {
+    pub(crate) fn is_newest(&self) -> bool {
         self.is_newest
     }
 
     /// Writes the changed row in place of the old one.
-    pub(super) fn save(
+    pub(crate) fn save(
         &self,
         txn: &mut Transaction<'_>,
         bucket: u64,
@@ -192,7 +193,7 @@ impl Found {
     }
 
     /// Like [`Found::save`], and makes the version a loser or the null version.
-    pub(super) fn save_as_loser(
+    pub(crate) fn save_as_loser(
         mut self,
         txn: &mut Transaction<'_>,
         bucket: u64,
@@ -212,7 +213,7 @@ impl Found {
     }
 
     /// Like [`Found::save`], and makes a null version or a loser an ordinary version with an id.
-    pub(super) fn save_with_id(
+    pub(crate) fn save_with_id(
         &mut self,
         txn: &mut Transaction<'_>,
         bucket: u64,
@@ -423,7 +424,7 @@ pub(crate) fn highest(
 
 /// Writes a version or a delete marker of another site, at the place that its row version gives it. `highest` is the
 /// [newest one](highest) so far.
-pub(super) fn insert(
+pub(crate) fn insert(
     txn: &mut Transaction<'_>,
     (bucket, key): (u64, &[u8]),
     highest: Option<&ObjectRow>,
@@ -450,7 +451,7 @@ pub(super) fn insert(
 /// What the deletion of versions of a key leaves to do. Many of them are often deleted together, and only what
 /// is left then becomes the newest version.
 #[derive(Default)]
-pub(super) struct Deletion {
+pub(crate) struct Deletion {
     usage: Delta,
     /// Where the next newest version is looked for, if the key has lost its newest one.
     next: Option<Bound<Vec<u8>>>,
@@ -458,7 +459,7 @@ pub(super) struct Deletion {
 
 impl Deletion {
     /// Completes the deletion.
-    pub(super) fn complete(
+    pub(crate) fn complete(
         mut self,
         txn: &mut Transaction<'_>,
         context: &Context,
@@ -473,7 +474,7 @@ impl Deletion {
 }
 
 /// Deletes a version for good.
-pub(super) fn remove(
+pub(crate) fn remove(
     txn: &mut Transaction<'_>,
     bucket: &Bucket,
     key: &[u8],
@@ -540,7 +541,7 @@ fn put_older(
     Ok(())
 }
 
-pub(super) fn older_key(bucket: u64, key: &[u8], row: &ObjectRow) -> Result<VersionKey, Stop> {
+pub(crate) fn older_key(bucket: u64, key: &[u8], row: &ObjectRow) -> Result<VersionKey, Stop> {
     let Some(version) = RowVersion::from_bytes(&row.version) else {
         return Err(Stop::Halt(ApplyError::Inconsistent(
             "a stored version is not 12 bytes",

@@ -16,9 +16,9 @@ use cairn_wire::metadata::{
 pub(crate) use border::{BucketSnapshotBorder, BucketSnapshotBorders, VersionSource};
 pub(crate) use diff::diff;
 
-use crate::apply::sites::bucket_snapshots::progress_of_bucket;
 use crate::apply::{ApplyError, Stop, Transaction};
 use crate::query::{QueryError, Rows, versions};
+use crate::sites::bucket_snapshots::progress_of_bucket;
 
 pub(super) fn stamp_of(version: &[u8]) -> Stamp {
     RowVersion::from_bytes(version)

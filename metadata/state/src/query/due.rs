@@ -20,7 +20,6 @@ use cairn_wire::metadata::{
     VersionState,
 };
 
-use super::sites::{conflicts, duties};
 use super::{QueryError, Rows, page_size};
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
@@ -29,6 +28,7 @@ use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::object::{self, ListedRow, ObjectKey, ObjectRow};
 use crate::keyspace::site::{ProgressKey, ShadowedKey, SharedBucketKey};
 use crate::keyspace::version::VersionKey;
+use crate::sites::query::{conflicts, duties};
 
 /// One page of due versions. It ends after a number of rows, whether any of them is due or not.
 pub(super) fn find(rows: &Rows<'_>, query: &FindDue) -> Result<DueAnswer, QueryError> {

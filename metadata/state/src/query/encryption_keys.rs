@@ -43,7 +43,8 @@ pub(super) fn exist(rows: &Rows<'_>) -> Result<bool, ApplyError> {
 pub(super) fn due(rows: &Rows<'_>, now_ms: u64) -> Result<Option<String>, ApplyError> {
     for row in rows.scan::<EncryptionKeyKey>(&[EncryptionKeyKey::PREFIX]) {
         let (EncryptionKeyKey(id), key) = row?;
-        if key.state() == KeyState::Deleting && super::sites::is_deletion_due(rows.0, &key, now_ms)?
+        if key.state() == KeyState::Deleting
+            && crate::sites::query::is_deletion_due(rows.0, &key, now_ms)?
         {
             return Ok(Some(id));
         }

@@ -7,9 +7,9 @@ use cairn_model::limits;
 use cairn_sites::settings::{LOCAL_REPLICATION, SHARED_REPLICATION, replication_rules, stricter};
 use cairn_wire::metadata::{Bucket, BucketSetting, Destination, Origin, Refusal, Reply};
 
-use crate::apply::sites::progress;
 use crate::apply::{Context, Stop, Transaction, refuse, settings};
 use crate::keyspace::bucket::BucketSettingRow;
+use crate::sites::progress;
 
 fn stored(txn: &Transaction<'_>, bucket: u64, kind: u32) -> Result<Option<BucketSettingRow>, Stop> {
     let row = txn.get(&settings::key(bucket, kind)?)?;
@@ -70,7 +70,7 @@ pub(super) fn put(
 }
 
 /// Disables the shared rules of a bucket, whose row the caller writes.
-pub(in crate::apply) fn disable(
+pub(crate) fn disable(
     txn: &mut Transaction<'_>,
     bucket: &mut Bucket,
     position: &Bytes,
@@ -89,7 +89,7 @@ pub(in crate::apply) fn disable(
 }
 
 /// Gives a bucket the destinations of its shared rules, which may have changed at `position`.
-pub(in crate::apply) fn follow(
+pub(crate) fn follow(
     txn: &mut Transaction<'_>,
     bucket: &Bucket,
     position: &Bytes,

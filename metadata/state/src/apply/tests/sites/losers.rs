@@ -11,7 +11,7 @@ use crate::keyspace::object::{ObjectKey, ObjectRow};
 const PLAIN: &str = "plain";
 
 pub(super) fn keeps_id(row: &ObjectRow) -> bool {
-    crate::apply::sites::version_row::defeat(row).keeps_id
+    crate::sites::version_row::defeat(row).keeps_id
 }
 
 pub(super) fn decide_manually(site: &mut Site, bucket: &str) {
