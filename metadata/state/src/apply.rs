@@ -9,8 +9,10 @@
 //!                                                  ├── manifests ── chunks <── leases
 //!                                                  ├── garbage    Condemned ──> Deleting ──> gone
 //!                                                  ├── nodes  moves  slot_releases  repairs  generation
-//!                                                  └── jobs  replication  targets  sites
+//!                                                  └── jobs  replication  targets
 //! ```
+//!
+//! The calls of [`hooks`] serve multi-site replication. A reader can skip them, since they do nothing in a store without sites.
 //!
 //! The only time that an entry knows is the one that the leader stamped into it. A refused entry
 //! changes nothing except state-machine time and the stored reply.
@@ -22,9 +24,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_model::format_version::{
-    LEVEL_OF_DIGEST_KINDS, LEVEL_OF_SAFE_MERGES, LEVEL_OF_SAFE_RESTORES, LEVEL_OF_STAMPS,
-};
+use cairn_model::format_version::{LEVEL_OF_DIGEST_KINDS, LEVEL_OF_SAFE_RESTORES, LEVEL_OF_STAMPS};
 use cairn_model::limits;
 use cairn_store::{Batch, View};
 use cairn_wire::Codec as _;
@@ -34,7 +34,7 @@ use cairn_wire::metadata::{Entry, Refusal, Reply};
 
 use crate::keyspace::cluster::ClusterRow;
 use crate::keyspace::session::OutcomeKey;
-use crate::sites;
+use crate::sites::{self, hooks};
 
 mod accounts;
 mod adoptions;
@@ -55,7 +55,7 @@ mod copies;
 pub(crate) mod deletions;
 mod disk_removal;
 mod disk_states;
-mod encryption_keys;
+pub(crate) mod encryption_keys;
 mod errors;
 mod garbage;
 pub(crate) mod generation;
@@ -112,6 +112,16 @@ impl<E: Into<ApplyError>> From<E> for Stop {
     }
 }
 
+impl Stop {
+    /// The error of a query that reads with the functions of `apply`. Only a damaged row can be refused there.
+    pub(crate) fn into_damage(self) -> ApplyError {
+        match self {
+            Self::Refused(..) => ApplyError::Inconsistent("a row of sites has an invalid stamp"),
+            Self::Halt(error) => error,
+        }
+    }
+}
+
 pub(crate) fn refuse<T>(refusal: Refusal) -> Result<T, Stop> {
     Err(Stop::Refused(refusal, String::new()))
 }
@@ -163,28 +173,6 @@ impl Context {
     pub(crate) fn has_safe_restores(&self) -> bool {
         let cluster = self.cluster.as_ref();
         cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SAFE_RESTORES))
-    }
-
-    /// Whether the cluster is one of several sites. Then deletions leave tombstones.
-    pub(crate) fn is_site(&self) -> bool {
-        self.cluster.as_ref().is_some_and(|cluster| cluster.is_site)
-    }
-
-    /// Whether other sites get the changes of a bucket.
-    pub(crate) fn shares(&self, bucket: &cairn_wire::metadata::Bucket) -> bool {
-        self.is_site() && !bucket.is_local
-    }
-
-    /// Whether a bucket can have versions of other sites. A key can then have several, also without versioning.
-    pub(crate) fn has_merged(&self, bucket: &cairn_wire::metadata::Bucket) -> bool {
-        let cluster = self.cluster.as_ref();
-        self.shares(bucket) || cluster.is_some_and(|cluster| !cluster.former_numbers.is_empty())
-    }
-
-    /// Whether the cluster is a site that has reached [`LEVEL_OF_SAFE_MERGES`].
-    pub(crate) fn merges_safely(&self) -> bool {
-        let cluster = self.cluster.as_ref();
-        cluster.is_some_and(|cluster| cluster.is_site && cluster.has_level(LEVEL_OF_SAFE_MERGES))
     }
 }
 
@@ -307,10 +295,7 @@ fn run(txn: &mut Transaction<'_>, context: &Context, command: Command) -> Result
     if commands::properties(&command).level > level {
         return malformed("unknown command");
     }
-    let before = sites::histories::before(txn, context, &command)?;
-    let reply = carry_out(txn, context, command)?;
-    sites::histories::note_changes(txn, context, before)?;
-    Ok(reply)
+    hooks::around_command(txn, context, command, carry_out)
 }
 
 #[expect(clippy::too_many_lines, reason = "one line for each command")]
@@ -404,12 +389,12 @@ fn carry_out(
         Command::StepReplication(command) => replication::step(txn, context, command),
         Command::AskReplication(command) => replication::ask(txn, &command),
         Command::ForgetDestination(command) => replication::forget(txn, &command),
-        Command::ChangeSites(command) => sites::members::change(txn, context, command),
+        Command::ChangeSites(command) => sites::change_members(txn, context, command),
         Command::MergeDelta(command) => sites::merge(txn, context, command),
-        Command::ChangeRounds(command) => sites::rounds::change(txn, context, command),
-        Command::PurgeTombstones(command) => sites::tombstones::purge(txn, context, &command),
+        Command::ChangeRounds(command) => sites::change_rounds(txn, context, command),
+        Command::PurgeTombstones(command) => sites::purge_tombstones(txn, context, &command),
         Command::SumVersions(_) => sites::visit_versions(txn, context),
-        Command::PutSiteOptions(command) => sites::buckets::put_options(txn, context, command),
+        Command::PutSiteOptions(command) => sites::put_options(txn, context, command),
         Command::CreateBucketSnapshot(command) => bucket_snapshots::create(txn, context, command),
         Command::DeleteBucketSnapshot(command) => bucket_snapshots::delete(txn, context, command),
         Command::IndexChunks(_) => chunk_index::add_next(txn, context),

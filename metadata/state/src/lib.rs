@@ -4,7 +4,8 @@
 //!   apply     an entry and the rows -> row changes and a reply
 //!   query     a query and the rows  -> an answer
 //!   audit     all rows              -> what does not agree
-//!   keyspace  the kinds of rows, on which the other three work
+//!   sites     multi-site merging, which apply and query reach only through its hooks
+//!   keyspace  the kinds of rows, on which the others work
 //! ```
 //!
 //! Every voter applies the same entries in the same order and must reach the same rows. So this

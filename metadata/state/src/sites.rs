@@ -1,56 +1,91 @@
-//! The commands of a cluster that is one of several sites. `cairn_sites` decides, and these modules read and write the rows
-//! (`docs/internals/sites.md`).
+//! The commands and queries of a cluster that is one of several sites. `cairn_sites` decides, and these modules read and write
+//! the rows (`docs/internals/sites.md`).
+//!
+//! The rest of the crate sees only the [`hooks`], and the functions that carry out these commands and answer these queries.
 
-pub(crate) mod access;
-pub(crate) mod account_row;
-pub(crate) mod accounts;
-pub(crate) mod annotations;
-pub(crate) mod bucket_snapshots;
-pub(crate) mod buckets;
-pub(crate) mod conflicts;
-pub(crate) mod denials;
-pub(crate) mod encoding;
-pub(crate) mod forgotten;
+mod access;
+mod account_row;
+mod accounts;
+mod annotations;
+mod bucket_snapshots;
+mod buckets;
+mod conflicts;
+mod denials;
+mod encoding;
+mod forgotten;
 mod grants;
-pub(crate) mod histories;
-pub(crate) mod holds;
+mod histories;
+mod holds;
+pub(crate) mod hooks;
 mod joining;
-pub(crate) mod kms_keys;
+mod kms_keys;
 mod leaving;
-pub(crate) mod local_buckets;
-pub(crate) mod losers;
-pub(crate) mod members;
-pub(crate) mod names;
-pub(crate) mod null_versions;
-pub(crate) mod owed;
-pub(crate) mod progress;
+mod local_buckets;
+mod losers;
+mod members;
+mod names;
+mod null_versions;
+mod owed;
+mod progress;
 pub(crate) mod query;
 mod restrictions;
 mod returning;
-pub(crate) mod rounds;
-pub(crate) mod sums;
-pub(crate) mod tombstones;
-pub(crate) mod uniting;
+mod rounds;
+mod serving;
+mod sums;
+mod tombstones;
+mod uniting;
 mod urgent;
-pub(crate) mod version_row;
-pub(crate) mod versioning;
-pub(crate) mod versions;
+mod version_row;
+mod versioning;
+mod versions;
 mod withheld;
 
 use std::collections::BTreeSet;
 
+use cairn_model::format_version::LEVEL_OF_SAFE_MERGES;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Extent, Head, Member, SiteVectors, Span, Stamp};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
-    ChangeEvent, ChangeRecord, MergeDelta, Refusal, Reply, SharedRow, SiteHead, site_delta,
+    Bucket, ChangeRecord, MergeDelta, Refusal, Reply, SharedRow, SiteHead, site_delta,
 };
 
 use self::account_row::SharedAccountRow;
 use self::progress::Exchange;
 use crate::apply::manifests::References;
-use crate::apply::{Context, Stop, Transaction, changes, malformed, refuse};
+use crate::apply::{Context, Stop, Transaction, changes, malformed};
 use crate::keyspace::site::SharedBucketKey;
+
+pub(crate) use buckets::put_options;
+pub(crate) use members::change as change_members;
+pub(crate) use rounds::change as change_rounds;
+pub(crate) use tombstones::purge as purge_tombstones;
+
+// These are private, so that ordinary commands cannot branch on them.
+impl Context {
+    /// Whether the cluster is one of several sites. Then deletions leave tombstones.
+    fn is_site(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|cluster| cluster.is_site)
+    }
+
+    /// Whether other sites get the changes of a bucket.
+    fn shares(&self, bucket: &Bucket) -> bool {
+        self.is_site() && !bucket.is_local
+    }
+
+    /// Whether a bucket can have versions of other sites. A key can then have several, also without versioning.
+    fn has_merged(&self, bucket: &Bucket) -> bool {
+        let cluster = self.cluster.as_ref();
+        self.shares(bucket) || cluster.is_some_and(|cluster| !cluster.former_numbers.is_empty())
+    }
+
+    /// Whether the cluster is a site that has reached [`LEVEL_OF_SAFE_MERGES`].
+    fn merges_safely(&self) -> bool {
+        let cluster = self.cluster.as_ref();
+        cluster.is_some_and(|cluster| cluster.is_site && cluster.has_level(LEVEL_OF_SAFE_MERGES))
+    }
+}
 
 /// Where a row that is being merged comes from.
 #[derive(Clone, Copy)]
@@ -308,62 +343,4 @@ pub(crate) fn visit_versions(txn: &mut Transaction<'_>, context: &Context) -> Re
     let mut reply = local_buckets::stamp_next(txn, context)?;
     reply.number |= u64::from(has_more);
     Ok(reply)
-}
-
-/// Like [`require_caught_up`], for accounts and local buckets. A store that joins with data goes on serving these.
-pub(crate) fn require_serving(context: &Context) -> Result<(), Stop> {
-    if context
-        .cluster
-        .as_ref()
-        .is_some_and(|cluster| cluster.serves_own)
-    {
-        return Ok(());
-    }
-    require_caught_up(context)
-}
-
-/// Refuses a change of a client while the site waits for the others.
-pub(crate) fn require_caught_up(context: &Context) -> Result<(), Stop> {
-    if context
-        .cluster
-        .as_ref()
-        .is_some_and(|cluster| cluster.awaits_sites)
-    {
-        refuse(Refusal::AwaitsSites)
-    } else {
-        Ok(())
-    }
-}
-
-/// Adds what sites need to a change: the totals of this site, and the owner of the bucket, by which a delta finds the row
-/// after the bucket is deleted. Every change of a bucket is logged, so this is also where changes are refused while the
-/// site waits for the others.
-pub(crate) fn complete_record(
-    txn: &mut Transaction<'_>,
-    context: &Context,
-    record: &mut ChangeRecord,
-) -> Result<(), Stop> {
-    if record.bucket != 0 && record.bucket_owner.is_empty() {
-        require_serving(context)?;
-        let bucket = crate::apply::buckets::require(txn, record.bucket)?;
-        if names::is_shared(&bucket) {
-            require_caught_up(context)?;
-            record.bucket_owner = bucket.owner;
-        }
-    }
-    let is_shared = !record.bucket_owner.is_empty()
-        || !record.account.is_empty()
-        || matches!(
-            record.event(),
-            ChangeEvent::SitesChanged
-                | ChangeEvent::LocalBucketChanged
-                | ChangeEvent::EncryptionKeyChanged
-        );
-    let counters = txn.counters_mut();
-    (record.own_changes, record.own_written) = (counters.own_changes, counters.own_written);
-    if is_shared && record.sender == 0 {
-        counters.own_changes += 1;
-        counters.own_written = counters.own_written.saturating_add(record.written);
-    }
-    Ok(())
 }

@@ -15,12 +15,7 @@ use super::users::is_sealed_secret;
 use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
 use crate::keyspace::deletion;
 use crate::keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
-use crate::sites;
-
-/// The kind of the records of users.
-const USER_KIND: u8 = 1;
-/// The user whose further access keys work without a record.
-const ROOT_USER: &str = "root";
+use crate::sites::hooks::{self, AccountEvent, Intent};
 
 /// Whether the cluster has reached the level of access control. Below it, the commands have the
 /// outcome that builds without them give them.
@@ -39,7 +34,7 @@ pub(super) fn change(
     if changes > limits::RECORDS_PER_ENTRY {
         return malformed("too many changes for one entry");
     }
-    sites::require_serving(context)?;
+    hooks::admit(txn, context, Intent::ChangeAccount)?;
     let key = AccountKey(command.account.clone());
     let Some(mut account) = txn.get(&key)? else {
         return refuse(Refusal::NoSuchUser);
@@ -97,9 +92,7 @@ impl Owner<'_> {
             name,
             ..ChangeRecord::default()
         };
-        if let Some(stamp) = stamp.filter(|_| context.is_site()) {
-            sites::accounts::note_change(txn, &record, stamp);
-        }
+        hooks::on_account(txn, context, AccountEvent::Logging(&record, stamp))?;
         changes::log_administration(txn, context, stamp, record, self.origin)
     }
 }
@@ -182,7 +175,7 @@ fn put_key(
     let known = txn.get(&key)?;
     let is_own = |row: &User| row.id == owner.id && row.user == user.user;
     if let Some(row) = known.as_ref().filter(|row| !is_own(row))
-        && !(context.merges_safely() && is_orphan(txn, owner.id, row)?)
+        && !hooks::is_orphan(txn, context, owner.id, row)?
     {
         return refuse(Refusal::UserConflict);
     }
@@ -209,17 +202,6 @@ fn put_key(
     txn.put(&key, &row);
     let event = ChangeEvent::AccessKeyPut;
     owner.log(txn, context, stamp, event, (0, key.0))
-}
-
-/// Whether an access key of an account has lost its user, whom another site has deleted. Such a key does not work.
-fn is_orphan(txn: &Transaction<'_>, account: &str, row: &User) -> Result<bool, Stop> {
-    let user = RecordKey {
-        account: account.to_owned(),
-        kind: USER_KIND,
-        name: row.user.clone(),
-    };
-    let is_of_user = row.id == account && !["", ROOT_USER].contains(&row.user.as_str());
-    Ok(is_of_user && txn.get(&user)?.is_none())
 }
 
 /// Records that access keys were used.

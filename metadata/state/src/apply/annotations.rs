@@ -30,7 +30,7 @@ use super::{
 };
 use crate::keyspace::annotation::{self, AnnotationKey, AnnotationRow};
 use crate::keyspace::object::ObjectRow;
-use crate::sites;
+use crate::sites::hooks::{self, Released, VersionEvent};
 
 /// The reply to a command that must be sent again, because it has only copied shared annotations.
 const UNFINISHED: u64 = 1;
@@ -287,7 +287,7 @@ fn take_out(
 ) -> Result<(), Stop> {
     all.count = all.count.saturating_sub(1);
     all.length = all.length.saturating_sub(row.length);
-    sites::holds::keep_annotation(txn, bucket, &row)?;
+    hooks::on_release(txn, bucket, Released::Annotation(&row))?;
     match row.content {
         Some(content) => manifests::release(txn, bucket.domain, &content),
         None => Ok(()),
@@ -313,15 +313,8 @@ fn store(
         0 => Delta::default(),
         _ => Delta::unlimited(),
     };
-    if let Some(stamp) = stamp.filter(|_| context.shares(&bucket) && record.sender == 0) {
-        sites::annotations::note_change(
-            txn,
-            context,
-            (&bucket, key),
-            &mut found.row,
-            (stamp, &record),
-        )?;
-    }
+    let annotating = VersionEvent::Annotating(&mut found.row, &record, stamp);
+    hooks::on_version(txn, context, &bucket, key, annotating)?;
     usage.remove(&found.row);
     found.row.annotations = Some(all).filter(|all| all.count > 0);
     usage.add(&found.row);

@@ -24,7 +24,7 @@ use crate::keyspace::bucket_snapshot::BucketSnapshotKey;
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::usage::BucketUsageKey;
 use crate::keyspace::version::VersionKey;
-use crate::sites;
+use crate::sites::hooks::{self, BucketEvent};
 
 /// Creates a snapshot. It reads no version.
 pub(super) fn create(
@@ -57,9 +57,8 @@ pub(super) fn create(
         objects: usage.usage.unwrap_or_default().objects,
         ..BucketSnapshot::default()
     };
-    if context.shares(&bucket) {
-        row.vector = sites::bucket_snapshots::vector_of_new(txn, &bucket)?;
-    }
+    let creating = BucketEvent::CreatingSnapshot(&bucket, &mut row);
+    hooks::on_bucket(txn, context, creating)?;
     let record = record(ChangeEvent::SnapshotCreated, bucket.id, &row);
     changes::log_at(txn, context, position, record, command.origin.as_ref())?;
     insert(txn, bucket, &row);
@@ -77,7 +76,7 @@ pub(super) fn delete(
 ) -> Result<Reply, Stop> {
     let bucket = buckets::require(txn, command.bucket)?;
     let key = BucketSnapshotKey::of_id(bucket.id, &command.snapshot.unwrap_or_default());
-    let Some(mut row) = txn.get(&key)? else {
+    let Some(row) = txn.get(&key)? else {
         return refuse(Refusal::NoSuchBucket);
     };
     // A job that has started since the gateway looked may read this snapshot.
@@ -90,12 +89,9 @@ pub(super) fn delete(
     let position = txn.next_version();
     let record = record(ChangeEvent::SnapshotDeleted, bucket.id, &row);
     changes::log_at(txn, context, position, record, command.origin.as_ref())?;
-    let is_shared = context.shares(&bucket);
-    remove(txn, bucket, &row);
-    if is_shared {
-        row.deleted = stamps::stored(Some(position));
-        sites::bucket_snapshots::put_tombstone(txn, row, position);
-    }
+    remove(txn, bucket.clone(), &row);
+    let deleted = BucketEvent::SnapshotDeleted(&bucket, &row, position);
+    hooks::on_bucket(txn, context, deleted)?;
     Ok(Reply::default())
 }
 
@@ -170,7 +166,7 @@ pub(crate) fn holders(
 }
 
 /// Refuses the deletion of a version that a snapshot holds.
-pub(super) fn check_removal(
+pub(crate) fn check_removal(
     txn: &mut Transaction<'_>,
     bucket: &Bucket,
     key: &[u8],

@@ -17,7 +17,7 @@ use crate::keyspace::usage::BucketUsageKey;
 use crate::keyspace::user::AccountKey;
 use crate::keyspace::version::VersionKey;
 use crate::keyspace::{Present, deletion};
-use crate::sites;
+use crate::sites::hooks::{self, BucketEvent};
 
 /// Creates a bucket in the deduplication domain of its owner. If the name is taken, `detail` of the
 /// refusal names the owner.
@@ -41,25 +41,19 @@ pub(super) fn create(
     }
     let mut bucket = reserve(txn, context, command.name, command.owner)?;
     bucket.location = command.location;
-    let kind = sites::local_buckets::admit_new(txn, context, &bucket.name, command.is_local)?;
-    if kind.local || context.cluster()?.serves_own {
-        bucket.is_local = true;
-        bucket.awaits_sharing = !kind.local;
-        sites::local_buckets::take_name(txn, context, &bucket.name)?;
-    }
+    let by_default = hooks::before_bucket_creation(txn, context, &mut bucket, command.is_local)?;
     if settings::exist(context) {
         bucket.settings = settings::begin_with(txn, context, bucket.id, command.settings)?;
     }
-    if versions::exist(context) && (versioning || command.object_lock || !kind.without_versioning) {
+    let is_versioned = versioning || command.object_lock || by_default == Versioning::Enabled;
+    if versions::exist(context) && is_versioned {
         bucket.set_versioning(Versioning::Enabled);
         bucket.versioned_since_ms = context.now_ms;
         bucket.object_lock = command.object_lock;
         bucket.default_retention = retention;
     }
     let stamp = changes::stamp(txn, context);
-    if let Some(stamp) = stamp.filter(|_| context.shares(&bucket)) {
-        sites::buckets::note_creation(txn, context, &mut bucket, stamp)?;
-    }
+    hooks::on_bucket(txn, context, BucketEvent::Creating(&mut bucket, stamp))?;
     txn.put(&BucketKey(bucket.id), &bucket);
     let record = changes::of_bucket(ChangeEvent::BucketCreated, &bucket);
     changes::log_stamped(txn, context, stamp, record, command.origin.as_ref())?;
@@ -137,14 +131,10 @@ pub(super) fn delete(
     }
     if versions::exist(context) {
         let bucket = require(txn, id)?;
-        if bucket.is_local {
-            sites::local_buckets::release_name(txn, context, &bucket.name)?;
-        }
+        hooks::on_bucket(txn, context, BucketEvent::DeletionAdmitted(&bucket))?;
         let stamp = changes::stamp(txn, context);
         note_deletion(txn, &bucket, stamp)?;
-        if let Some(stamp) = stamp.filter(|_| context.shares(&bucket)) {
-            sites::buckets::note_deletion(txn, context, &bucket, stamp)?;
-        }
+        hooks::on_bucket(txn, context, BucketEvent::Deleting(&bucket, stamp))?;
         let record = changes::of_bucket(ChangeEvent::BucketDeleted, &bucket);
         changes::log_stamped(txn, context, stamp, record, command.origin.as_ref())?;
     }
@@ -180,9 +170,7 @@ pub(crate) fn remove(
     }
     settings::delete_all(txn, id)?;
     replication::remove_all(txn, id)?;
-    if context.is_site() {
-        sites::names::release(txn, &require(txn, id)?)?;
-    } else {
+    if !hooks::release_bucket_name(txn, context, id)? {
         txn.delete(&BucketNameKey(name.to_owned()));
     }
     if versions::exist(context) {

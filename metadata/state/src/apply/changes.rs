@@ -19,7 +19,7 @@ use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::{ChangeKey, ReaderKey, ReaderRow, TrimmedKey, TrimmedRow};
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::usage::{BucketUsageKey, UsageRow};
-use crate::sites;
+use crate::sites::hooks;
 
 /// The record of a change of an object. `row` is the version that was written, changed or deleted.
 pub(crate) fn of_object(
@@ -70,7 +70,7 @@ pub(super) fn log_member(
 }
 
 /// Draws the position of a change that rows store as a stamp. Below the level of stamps, [`log_stamped`] draws it.
-pub(super) fn stamp(txn: &mut Transaction<'_>, context: &Context) -> Option<RowVersion> {
+pub(crate) fn stamp(txn: &mut Transaction<'_>, context: &Context) -> Option<RowVersion> {
     context.has_stamps().then(|| txn.next_version())
 }
 
@@ -142,9 +142,7 @@ pub(crate) fn log_at(
             row.salt = salt(&origin.salt, position);
         }
     }
-    if context.is_site() {
-        sites::complete_record(txn, context, &mut row)?;
-    }
+    hooks::complete_record(txn, context, &mut row)?;
     if context.has_stamps() {
         row.salt = salt(&context.salt, position);
         add_totals(txn, &mut row)?;

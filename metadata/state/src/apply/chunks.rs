@@ -22,6 +22,7 @@ use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::cluster::ClusterRow;
 use crate::keyspace::condemned::CondemnedKey;
 use crate::keyspace::partition::PartitionKey;
+use crate::sites::hooks;
 
 /// Adds one reference to the chunk of an extent.
 ///
@@ -38,7 +39,7 @@ pub(super) fn register(
     extent: &mut ExtentWrite,
 ) -> Result<(), Stop> {
     match extent.claim() {
-        Claim::Site if context.is_site() => {
+        Claim::Site if hooks::accepts_transfers(context) => {
             refer(txn, context, domain, extent, Need::FitForSite)?;
             return leases::end_for_site(txn, chunk_id(domain, &extent.sha256)?);
         }

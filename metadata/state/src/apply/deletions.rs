@@ -1,5 +1,7 @@
 //! Deletes objects and versions. An entry can name several, and each has an outcome of its own.
 
+use std::ops::ControlFlow;
+
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::{
@@ -13,7 +15,7 @@ use super::{
     Context, Stop, Transaction, bucket_snapshots, buckets, changes, conditions, imports, locks,
     malformed, objects, targets, usage, versions,
 };
-use crate::sites;
+use crate::sites::hooks::{self, VersionEvent};
 
 /// Deletes keys. Deleting a missing key succeeds.
 ///
@@ -94,7 +96,7 @@ pub(super) fn delete_one(
     let key: &[u8] = &item.key;
     let current = objects::current(txn, bucket.id, key)?;
     let existed = current.is_some();
-    let knew = sites::conflicts::knowledge(txn, context, bucket, current.as_ref())?;
+    let knew = hooks::knowledge(txn, context, bucket, current.as_ref())?;
     let required = item.conditions.as_ref();
     let checked = conditions::check(required, current.as_ref())
         .and_then(|()| conditions::check_versioning(context, bucket, required))
@@ -102,17 +104,16 @@ pub(super) fn delete_one(
     if let Err(stop) = checked {
         return refused(stop);
     }
-    let current = sites::losers::keep_undecided(txn, context, bucket, key, current)?;
-    let is_unversioned = bucket.versioning() == Versioning::None
-        && !sites::losers::need_marker(txn, context, bucket, key, current.as_ref())?;
-    let succession = match versions::succession(txn, context, bucket, key, current) {
+    let predecessor = match hooks::before_delete(txn, context, bucket, key, current, cause)? {
+        ControlFlow::Continue(predecessor) => predecessor,
+        ControlFlow::Break(outcome) => return Ok(outcome),
+    };
+    let is_unversioned = predecessor.versioning == Versioning::None;
+    let succession = match versions::succession(txn, context, bucket, key, predecessor) {
         Ok(succession) => succession,
         Err(stop) => return refused(stop),
     };
-    if is_unversioned && context.has_merged(bucket) {
-        return delete_shared(txn, context, bucket, key, cause);
-    }
-    let stamps = succession.note_at_site(txn, context, bucket, key)?;
+    let stamps = hooks::on_replacement(txn, context, bucket, key, &succession)?;
     if is_unversioned && let Some(row) = succession.lost() {
         let record = changes::of_object(cause.deleted, bucket, key, row);
         changes::log(txn, context, record, cause.origin)?;
@@ -147,42 +148,8 @@ pub(super) fn delete_one(
     Ok(outcome)
 }
 
-/// Deletes an object of a shared bucket without versioning. Other sites need the tombstone of its version.
-fn delete_shared(
-    txn: &mut Transaction<'_>,
-    context: &Context,
-    bucket: &Bucket,
-    key: &[u8],
-    cause: &Cause<'_>,
-) -> Result<DeleteOutcome, Stop> {
-    let Some(mut row) = objects::current(txn, bucket.id, key)? else {
-        return Ok(DeleteOutcome::default());
-    };
-    // A refusal must come before the losers are gone.
-    if !row.losers.is_empty()
-        && let Err(stop) =
-            bucket_snapshots::check_removal(txn, bucket, key, &Found::newest(row.clone()))
-    {
-        return refused(stop);
-    }
-    let mut deletion = Deletion::default();
-    // Clients expect that no older object takes the place of a deleted one.
-    sites::null_versions::delete_losers(txn, context, bucket, key, &mut row, &mut deletion)?;
-    let outcome = remove_version(
-        txn,
-        context,
-        bucket,
-        key,
-        Found::newest(row),
-        cause,
-        &mut deletion,
-    )?;
-    deletion.complete(txn, context, bucket, key)?;
-    Ok(outcome)
-}
-
 /// The outcome of a refused item. The others in the entry are carried out.
-fn refused(stop: Stop) -> Result<DeleteOutcome, Stop> {
+pub(crate) fn refused(stop: Stop) -> Result<DeleteOutcome, Stop> {
     match stop {
         Stop::Refused(Refusal::HeldBySnapshot, held_by) => Ok(DeleteOutcome {
             refusal: Refusal::HeldBySnapshot.into(),
@@ -221,7 +188,8 @@ pub(super) fn delete_versions(
         }
         if let Some(item) = items.first() {
             deletion.complete(txn, context, &bucket, &item.key)?;
-            sites::losers::remove_lone_marker(txn, context, &bucket, &item.key, &cause)?;
+            let deleted = VersionEvent::DeletedById(&cause);
+            hooks::on_version(txn, context, &bucket, &item.key, deleted)?;
         }
     }
     Ok(reply)
@@ -246,7 +214,7 @@ fn delete_version(
     if let Err(stop) = conditions::check(item.conditions.as_ref(), Some(&found.row)) {
         return refused(stop);
     }
-    let found = sites::losers::before_deletion_by_id(txn, context, bucket, &item.key, found)?;
+    let found = hooks::before_deletion_by_id(txn, context, bucket, &item.key, found)?;
     remove_version(txn, context, bucket, &item.key, found, cause, deletion)
 }
 
@@ -270,9 +238,8 @@ pub(crate) fn remove_version(
     let record = changes::of_object(cause.deleted, bucket, key, row);
     if !planted(Bug::DeletionNotLogged) {
         let stamp = changes::stamp(txn, context);
-        if let Some(stamp) = stamp.filter(|_| context.is_site()) {
-            sites::versions::note_deletion(txn, context, bucket, key, row, stamp)?;
-        }
+        let deleting = VersionEvent::Deleting(row, stamp);
+        hooks::on_version(txn, context, bucket, key, deleting)?;
         changes::log_stamped(txn, context, stamp, record, cause.origin)?;
     }
     let outcome = DeleteOutcome {
@@ -283,6 +250,6 @@ pub(crate) fn remove_version(
         delete_marker: row.delete_marker,
         held_by: String::new(),
     };
-    versions::remove(txn, bucket, key, found, deletion)?;
+    versions::remove(txn, context, bucket, key, found, deletion)?;
     Ok(outcome)
 }

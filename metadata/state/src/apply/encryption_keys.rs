@@ -21,7 +21,7 @@ use cairn_wire::metadata::{
 use super::{Context, Stop, Transaction, changes, clock, malformed, refuse};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
-use crate::sites;
+use crate::sites::hooks;
 
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
 
@@ -44,27 +44,20 @@ pub(super) fn change(
     let place = EncryptionKeyKey(command.id);
     let known = txn.get(&place)?;
     let stamp = changes::stamp(txn, context);
-    let at_site = stamp
-        .filter(|_| context.is_site())
-        .zip(command.change.clone());
-    let mut row = match (known, command.change) {
-        (_, None) => return malformed("no change of an encryption key"),
-        (None, Some(Change::Add(version))) => create(txn, context, &place, version)?,
-        (None, Some(_)) => return refuse(Refusal::NoSuchKey),
-        // Its ID is never given to another key.
-        (Some(key), Some(_)) if key.state() == KeyState::Deleted => {
-            return refuse(Refusal::NoSuchKey);
-        }
-        (Some(key), Some(Change::Add(version))) => rotate(context, key, version)?,
-        (Some(key), Some(Change::Set(state))) => set(key, state)?,
-        (Some(key), Some(Change::DeleteAfterMs(after_ms))) => {
-            schedule(txn, context, key, after_ms)?
-        }
-        (Some(key), Some(Change::Delete(_))) => delete(txn, context, key)?,
+    let Some(change) = command.change else {
+        return malformed("no change of an encryption key");
     };
-    if let Some((stamp, change)) = at_site {
-        sites::kms_keys::note_change(&mut row, &change, stamp);
-    }
+    let mut row = match (known, change.clone()) {
+        (None, Change::Add(version)) => create(txn, context, &place, version)?,
+        (None, _) => return refuse(Refusal::NoSuchKey),
+        // Its ID is never given to another key.
+        (Some(key), _) if key.state() == KeyState::Deleted => return refuse(Refusal::NoSuchKey),
+        (Some(key), Change::Add(version)) => rotate(context, key, version)?,
+        (Some(key), Change::Set(state)) => set(key, state)?,
+        (Some(key), Change::DeleteAfterMs(after_ms)) => schedule(context, key, after_ms)?,
+        (Some(key), Change::Delete(_)) => delete(txn, context, key)?,
+    };
+    hooks::on_encryption_key(txn, context, &mut row, &change, stamp)?;
     txn.put(&place, &row);
     let record = ChangeRecord {
         event: ChangeEvent::EncryptionKeyChanged.into(),
@@ -136,20 +129,25 @@ fn set(key: EncryptionKey, state: i32) -> Result<EncryptionKey, Stop> {
     }
 }
 
-fn schedule(
-    txn: &Transaction<'_>,
-    context: &Context,
-    key: EncryptionKey,
-    after_ms: u64,
-) -> Result<EncryptionKey, Stop> {
+fn schedule(context: &Context, key: EncryptionKey, after_ms: u64) -> Result<EncryptionKey, Stop> {
     if after_ms > limits::ENCRYPTION_KEY_DELETION_DAYS_MAX * DAY_MS {
         return malformed("the deletion of an encryption key is too far away");
     }
     let mut key = set(key, KeyState::Disabled.into())?;
     key.set_state(KeyState::Deleting);
     key.delete_at_ms = context.now_ms + after_ms;
-    sites::kms_keys::note_scheduling(txn, context, &mut key, after_ms)?;
     Ok(key)
+}
+
+/// Whether the next step of a scheduled deletion can be taken: its waiting period begins, or the key is deleted.
+pub(crate) fn is_due(
+    txn: &Transaction<'_>,
+    key: &EncryptionKey,
+    now_ms: u64,
+) -> Result<bool, Stop> {
+    Ok(key.state() == KeyState::Deleting
+        && !hooks::delays_key_deletion(txn, key, now_ms)?
+        && (key.wait_ms != 0 || key.delete_at_ms <= now_ms))
 }
 
 /// Deletes a key for good. At a site, the first call begins the waiting period.
@@ -159,7 +157,7 @@ fn delete(
     key: EncryptionKey,
 ) -> Result<EncryptionKey, Stop> {
     clock::require_expiry(txn, context)?;
-    if !sites::kms_keys::is_due(txn, &key, context.now_ms)? {
+    if !is_due(txn, &key, context.now_ms)? {
         return refuse(Refusal::TooSoon);
     }
     if key.wait_ms != 0 {

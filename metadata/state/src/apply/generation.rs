@@ -28,7 +28,7 @@ use crate::keyspace::cluster::{ClusterKey, ClusterRow};
 use crate::keyspace::node::NodeKey;
 use crate::keyspace::partition::PartitionKey;
 use crate::keyspace::session::{SessionKey, SessionRow};
-use crate::sites;
+use crate::sites::hooks;
 
 /// Begins a new generation.
 pub(super) fn bump(
@@ -54,16 +54,11 @@ pub(super) fn bump(
     if context.has_stamps() {
         cluster.site = other_site(cluster.site, command.site)?;
     }
-    let progress = context
-        .is_site()
-        .then(|| sites::progress::load(txn))
-        .transpose()?;
-    txn.put(&ClusterKey, &cluster);
-    txn.number_by(&cluster)?;
-    log(txn, context, generation)?;
-    if let Some(progress) = progress {
-        sites::progress::restored(txn, progress)?;
-    }
+    hooks::around_restore(txn, context, |txn| {
+        txn.put(&ClusterKey, &cluster);
+        txn.number_by(&cluster)?;
+        log(txn, context, generation)
+    })?;
     Ok(Reply {
         number: u64::from(generation),
         ..Reply::default()

@@ -21,6 +21,7 @@ use super::{ApplyError, Context, Stop, Transaction, clock, malformed, repairs, s
 use crate::keyspace::chunk::ChunkKey;
 use crate::keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
 use crate::keyspace::{KeyKind as _, Present};
+use crate::sites::hooks;
 
 /// A lease of either kind.
 #[derive(Clone, Copy)]
@@ -112,7 +113,7 @@ pub(super) fn put(
     if command.domain == 0 || command.domain > txn.counters().domain {
         return malformed("no such domain");
     }
-    let for_site = command.for_site && context.is_site();
+    let for_site = command.for_site && hooks::accepts_transfers(context);
     let row = LeaseRow {
         end_ms: context.now_ms.saturating_add(limits::LEASE_MS),
         for_site,

@@ -24,6 +24,7 @@ use crate::keyspace::manifest::{
 };
 use crate::keyspace::pin::PinTarget;
 use crate::keyspace::session::{StagedKey, StagedRow};
+use crate::sites::hooks;
 
 /// Adds the references of a commit's content. Returns the content as it is stored, and its length. That of
 /// an encrypted body is the length before its encryption.
@@ -190,7 +191,7 @@ pub(super) fn stage(
     context: &Context,
     mut command: StagePage,
 ) -> Result<Reply, Stop> {
-    let is_received = context.is_site() && command.bucket == 0;
+    let is_received = hooks::accepts_transfers(context) && command.bucket == 0;
     let holder = if is_received && (1..=txn.counters().domain).contains(&command.domain) {
         Holder {
             bucket: 0,

@@ -20,7 +20,7 @@ use super::{
     targets, usage, versions,
 };
 use crate::keyspace::object::{InlineKey, InlineRow, ObjectKey, ObjectRow};
-use crate::sites;
+use crate::sites::hooks::{self, Released, VersionEvent};
 
 /// Commits an object.
 pub(super) fn put(
@@ -200,7 +200,8 @@ pub(super) fn put_acl(
     let bucket = buckets::require(txn, command.bucket)?;
     let mut found = versions::require(txn, bucket.id, &command.key, &command.version)?;
     check_acl(command.acl.as_ref())?;
-    sites::access::note_acl(context, &bucket, &mut found.row)?;
+    let replacing = VersionEvent::ReplacingAcl(&mut found.row);
+    hooks::on_version(txn, context, &bucket, &command.key, replacing)?;
     found.row.attributes.get_or_insert_default().acl = command.acl;
     let change = Change {
         event: ChangeEvent::AclChanged,
@@ -226,7 +227,8 @@ pub(super) fn put_tags(
     } else {
         ChangeEvent::TagsChanged
     };
-    sites::access::note_tags(context, &bucket, &mut found.row, &command.tags)?;
+    let replacing = VersionEvent::ReplacingTags(&mut found.row, &command.tags);
+    hooks::on_version(txn, context, &bucket, &command.key, replacing)?;
     found.row.attributes.get_or_insert_default().tags = command.tags;
     let change = Change {
         event,
@@ -260,7 +262,8 @@ pub(super) fn put_encryption(
         ..Change::default()
     };
     found.change(txn, context, &bucket, &command.key, change)?;
-    sites::kms_keys::note_use(txn, context, &found.row)?;
+    let rekeyed = VersionEvent::Rekeyed(&found.row);
+    hooks::on_version(txn, context, &bucket, &command.key, rekeyed)?;
     Ok(Reply::default())
 }
 
@@ -284,17 +287,17 @@ pub(super) fn replace(
     row: ObjectRow,
 ) -> Result<Reply, Stop> {
     let Write { bucket, key, .. } = write;
-    let knew = sites::conflicts::knowledge(txn, context, bucket, write.current.as_ref())?;
-    let current = sites::losers::before_overwrite(txn, context, bucket, key, write.current)?;
+    let knew = hooks::knowledge(txn, context, bucket, write.current.as_ref())?;
+    let predecessor = hooks::before_put(txn, context, bucket, key, write.current)?;
     let mut usage = Delta::default();
-    if current.is_none() {
+    if predecessor.current.is_none() {
         usage.objects += 1;
     }
-    let mut succession = versions::succession(txn, context, bucket, key, current)?;
+    let mut succession = versions::succession(txn, context, bucket, key, predecessor)?;
     if planted(Bug::ReferencesLeak) {
         succession = succession.leaking();
     }
-    let stamps = succession.note_at_site(txn, context, bucket, key)?;
+    let stamps = hooks::on_replacement(txn, context, bucket, key, &succession)?;
     succession.carry_out(txn, bucket, key, &mut usage)?;
     let new = txn.next_version();
     let version = Bytes::copy_from_slice(&new.to_bytes());
@@ -313,8 +316,7 @@ pub(super) fn replace(
         ..row
     };
     txn.put(&newest(bucket.id, key), &row);
-    sites::sums::replace(txn, context, (bucket.id, key), None, &row)?;
-    sites::kms_keys::note_use(txn, context, &row)?;
+    hooks::on_version(txn, context, bucket, key, VersionEvent::Created(&row))?;
     usage.add(&row);
     usage::record(txn, context, bucket, key, usage)?;
     let record = ChangeRecord {
@@ -359,15 +361,15 @@ pub(crate) fn store_inline(
 pub(super) fn release(
     txn: &mut Transaction<'_>,
     bucket: &Bucket,
-    row: ObjectRow,
+    row: &ObjectRow,
 ) -> Result<(), Stop> {
     if let Some(inline) = row.inline()? {
         txn.delete(&inline);
     }
-    sites::holds::keep_version(txn, bucket, &row)?;
+    hooks::on_release(txn, bucket, Released::Version(row))?;
     annotations::release(txn, bucket.domain, row.annotations.as_ref())?;
-    match row.content {
-        Some(content) => manifests::release(txn, bucket.domain, &content),
+    match &row.content {
+        Some(content) => manifests::release(txn, bucket.domain, content),
         None => Ok(()),
     }
 }
@@ -396,7 +398,7 @@ pub(crate) fn current(
 }
 
 /// The key of the newest version, unless that is a delete marker.
-pub(super) fn newest(bucket: u64, key: &[u8]) -> ObjectKey {
+pub(crate) fn newest(bucket: u64, key: &[u8]) -> ObjectKey {
     let key = key.to_vec();
     ObjectKey { bucket, key }
 }

@@ -13,7 +13,7 @@ use super::{
     Context, Stop, Transaction, buckets, changes, imports, malformed, objects, refuse, stamps,
 };
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey, BucketSettingRow};
-use crate::sites;
+use crate::sites::hooks::{self, BucketEvent};
 
 /// Whether the cluster has reached the level of settings. Below it, the commands have the outcome
 /// that builds without settings give them.
@@ -146,8 +146,9 @@ pub(crate) fn revise(
         BucketPart::ObjectLock => bucket.lock_stamp = stamp,
         BucketPart::SiteOptions => bucket.site_options.get_or_insert_default().stamp = stamp,
     }
-    if part == BucketPart::Versioning && context.shares(&bucket) {
-        sites::buckets::note_versioning(txn, &mut bucket, position)?;
+    if part == BucketPart::Versioning {
+        let changing = BucketEvent::ChangingVersioning(&mut bucket, position);
+        hooks::on_bucket(txn, context, changing)?;
     }
     let changed = (position, part as u32);
     revise_at(txn, context, bucket, changed, origin)

@@ -12,6 +12,7 @@ use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps, user
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::replication::{DestinationKey, TargetKey};
 use crate::keyspace::user::UserKey;
+use crate::sites::hooks::{self, AccountEvent};
 
 /// Whether the cluster has reached the level of replication.
 pub(super) fn exist(context: &Context) -> bool {
@@ -115,16 +116,12 @@ pub(super) fn mark(
         return refuse(Refusal::NoSuchUser);
     };
     let stamp = changes::stamp(txn, context);
-    let row = User {
+    let mut row = User {
         replica_of: command.replica_of,
-        // The mark stays at its site, so it must not win over a change of the access key at another one.
-        stamp: if context.is_site() {
-            known.stamp.clone()
-        } else {
-            stamps::stored(stamp)
-        },
+        stamp: stamps::stored(stamp),
         ..known
     };
+    hooks::on_account(txn, context, AccountEvent::Marking(&mut row, known.stamp))?;
     txn.put(&key, &row);
     let record = ChangeRecord {
         event: ChangeEvent::AccessKeyPut.into(),

@@ -27,7 +27,7 @@ use crate::keyspace::user::AccountKey;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Delta {
     /// Keys without a delete marker as their newest version.
-    pub(super) objects: i64,
+    pub(crate) objects: i64,
     versions: i64,
     delete_markers: i64,
     bytes: i64,

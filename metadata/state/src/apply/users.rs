@@ -7,11 +7,9 @@ use cairn_wire::metadata::{
 };
 
 use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
-use crate::keyspace::KeyKind as _;
-use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::deletion::{self, AccountNumberKey, AccountNumberRow};
 use crate::keyspace::user::{AccountKey, AccountRow, UserKey};
-use crate::sites;
+use crate::sites::hooks::{self, AccountEvent};
 
 /// Adds or replaces a user. An account id always keeps its deduplication domain, and an access key
 /// belongs to one account only.
@@ -43,9 +41,7 @@ pub(super) fn put(
     if let Some(old) = known.as_mut() {
         changed_keys.extend(remove_replaced_key(txn, &user, old, stamp)?);
     }
-    if context.is_site() && !user.root {
-        user.number = cairn_sites::account_number(&user.id);
-    }
+    hooks::on_account(txn, context, AccountEvent::Numbering(&mut user))?;
     user.number = match (&known, context.has_stamps()) {
         (Some(row), _) => row.number,
         (None, true) => draw_number(txn, &user)?,
@@ -73,8 +69,8 @@ pub(super) fn put(
         txn.put(&key, &user);
     }
     let (event, origin) = (ChangeEvent::AccountChanged, command.origin.as_ref());
-    for access_key in changed_keys.into_iter().filter(|_| context.is_site()) {
-        sites::accounts::log_key(txn, context, (&id, is_root), access_key, origin)?;
+    for access_key in changed_keys {
+        hooks::log_key(txn, context, (&id, is_root), access_key, origin)?;
     }
     log(txn, context, (stamp, event, id), origin)?;
     Ok(Reply {
@@ -129,43 +125,7 @@ fn draw_number(txn: &mut Transaction<'_>, user: &User) -> Result<u64, Stop> {
     Ok(number)
 }
 
-/// Gives an account the number that it would get at a site, because a store that this one joins has its present one.
-pub(crate) fn renumber(
-    txn: &mut Transaction<'_>,
-    context: &Context,
-    id: String,
-    origin: Option<&Origin>,
-) -> Result<Reply, Stop> {
-    let key = AccountKey(id.clone());
-    let Some(mut row) = txn.get(&key)?.filter(|row| !row.root) else {
-        return refuse(Refusal::NoSuchUser);
-    };
-    row.number = cairn_sites::account_number(&id);
-    let number = AccountNumberKey(row.number);
-    if context.is_site() || txn.get(&number)?.is_some_and(|other| other.account != id) {
-        return refuse(Refusal::UserConflict);
-    }
-    let stamp = changes::stamp(txn, context);
-    // Gateways keep the ARNs of its users until the revision changes.
-    row.revision = stamps::stored(stamp);
-    txn.put(&key, &row);
-    txn.put(&number, &AccountNumberRow { account: key.0 });
-    for (key, mut bucket) in txn.scan::<BucketKey>(&[BucketKey::PREFIX], usize::MAX)? {
-        if bucket.owner == id {
-            bucket.owner_number = row.number;
-            txn.put(&key, &bucket);
-        }
-    }
-    log(
-        txn,
-        context,
-        (stamp, ChangeEvent::AccountChanged, id),
-        origin,
-    )?;
-    Ok(Reply::default())
-}
-
-fn log(
+pub(crate) fn log(
     txn: &mut Transaction<'_>,
     context: &Context,
     (stamp, event, account): (Option<RowVersion>, ChangeEvent, String),
@@ -277,23 +237,14 @@ pub(super) fn remove(
     if is_root || stamp.is_some() {
         txn.put(&account_key, &account);
     }
-    if context.is_site() {
-        let (owner, origin) = (
-            (user.id.as_str(), is_root && account.root),
-            command.origin.as_ref(),
-        );
-        sites::accounts::log_key(txn, context, owner, command.access_key.clone(), origin)?;
-    }
+    let origin = command.origin.as_ref();
+    let owner = (user.id.as_str(), is_root && account.root);
+    hooks::log_key(txn, context, owner, command.access_key.clone(), origin)?;
     let event = if is_root {
         ChangeEvent::AccountClosed
     } else {
         ChangeEvent::AccessKeyDeleted
     };
-    log(
-        txn,
-        context,
-        (stamp, event, user.id),
-        command.origin.as_ref(),
-    )?;
+    log(txn, context, (stamp, event, user.id), origin)?;
     Ok(Reply::default())
 }

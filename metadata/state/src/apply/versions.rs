@@ -9,7 +9,7 @@
 //! ```
 //!
 //! In an unversioned bucket the newest version is the only one, and the other rows do not exist, except for the
-//! [losers](sites::null_versions) of conflicts between sites.
+//! losers of conflicts between sites.
 
 use std::ops::Bound;
 
@@ -32,7 +32,7 @@ use super::{
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::version::{NullVersionKey, NullVersionRow, VersionKey};
-use crate::sites;
+use crate::sites::hooks::{self, Intent, VersionEvent};
 
 /// Whether the cluster has reached the level of versions. Below it, the commands have the outcome
 /// that builds without versions give them.
@@ -50,18 +50,17 @@ pub(super) fn put_versioning(
     let mut bucket = buckets::require(txn, command.bucket)?;
     // The counting of older objects expects one version of each key and no delete markers.
     usage::require_counted(txn, bucket.id)?;
-    let must_stay =
-        bucket.object_lock || context.shares(&bucket) && bucket.versioning() == Versioning::Enabled;
     match Versioning::try_from(command.versioning) {
         Ok(Versioning::Enabled) if bucket.versioning() == Versioning::Enabled => {}
         Ok(Versioning::Enabled) => bucket.versioned_since_ms = context.now_ms,
-        Ok(Versioning::Suspended) if must_stay => {
+        Ok(Versioning::Suspended) if bucket.object_lock => {
             return refuse(Refusal::BucketState);
         }
-        Ok(Versioning::Suspended) if replication::has_rules(txn, bucket.id)? => {
-            return refuse(Refusal::InUse);
-        }
         Ok(Versioning::Suspended) => {
+            hooks::admit(txn, context, Intent::SuspendVersioning(&bucket))?;
+            if replication::has_rules(txn, bucket.id)? {
+                return refuse(Refusal::InUse);
+            }
             bucket_snapshots::require_none(txn, &bucket)?;
             bucket.versioned_since_ms = 0;
         }
@@ -192,41 +191,6 @@ impl Found {
         Ok(())
     }
 
-    /// Like [`Found::save`], and makes the version a loser or the null version.
-    pub(crate) fn save_as_loser(
-        mut self,
-        txn: &mut Transaction<'_>,
-        bucket: u64,
-        key: &[u8],
-        is_loser: bool,
-    ) -> Result<(), Stop> {
-        if !self.is_newest && !self.row.versioned {
-            txn.delete(&null_key(bucket, key));
-        }
-        self.row.is_loser = is_loser;
-        self.row.versioned = is_loser;
-        if self.is_newest {
-            self.save(txn, bucket, key)
-        } else {
-            put_older(txn, bucket, key, &self.row)
-        }
-    }
-
-    /// Like [`Found::save`], and makes a null version or a loser an ordinary version with an id.
-    pub(crate) fn save_with_id(
-        &mut self,
-        txn: &mut Transaction<'_>,
-        bucket: u64,
-        key: &[u8],
-    ) -> Result<(), Stop> {
-        if !self.is_newest && !self.row.versioned {
-            txn.delete(&null_key(bucket, key));
-        }
-        self.row.is_loser = false;
-        self.row.versioned = true;
-        self.save(txn, bucket, key)
-    }
-
     /// Writes the changed row in place of the old one, and logs the change.
     pub(super) fn change(
         &mut self,
@@ -237,13 +201,10 @@ impl Found {
         change: Change<'_>,
     ) -> Result<(), Stop> {
         let stamp = changes::stamp(txn, context);
-        // The hash of a version depends on its stamps, which are still the old ones.
-        let before = context.is_site().then(|| self.row.clone());
+        let stamps_before = self.row.stamps.clone();
         stamps::note(&mut self.row, change.parts, stamp);
-        if let Some(before) = before {
-            sites::versions::note_lock(&mut self.row, change.parts)?;
-            sites::sums::replace(txn, context, (bucket.id, key), Some(&before), &self.row)?;
-        }
+        let changed = VersionEvent::Changed(&mut self.row, change.parts, stamps_before.as_ref());
+        hooks::on_version(txn, context, bucket, key, changed)?;
         self.save(txn, bucket.id, key)?;
         let record = ChangeRecord {
             storage_class: change.storage_class.to_owned(),
@@ -255,7 +216,7 @@ impl Found {
     /// Releases the content, and deletes the row unless it is the `0x30` row. The caller deletes or
     /// replaces that one.
     fn release(
-        self,
+        &self,
         txn: &mut Transaction<'_>,
         bucket: &Bucket,
         key: &[u8],
@@ -268,36 +229,39 @@ impl Found {
                 txn.delete(&null_key(bucket.id, key));
             }
         }
-        objects::release(txn, bucket, self.row)
+        objects::release(txn, bucket, &self.row)
     }
 }
 
+/// What a PUT or DELETE finds under its key.
+pub(crate) struct Predecessor {
+    /// The `0x30` row.
+    pub(crate) current: Option<ObjectRow>,
+    /// The versioning that decides which version is lost.
+    pub(crate) versioning: Versioning,
+}
+
 /// What becomes of the stored versions of a key when it gets another newest version.
-pub(super) struct Succession {
+pub(crate) struct Succession {
     /// The version that the new one replaces.
     lost: Option<Found>,
     /// The losers of that version.
-    losers: Vec<Found>,
+    pub(crate) losers: Vec<Found>,
     /// The newest version so far, if it is kept as an older one.
     kept: Option<ObjectRow>,
 }
 
-/// Decides what becomes of the versions of a key. `current` is its `0x30` row.
+/// Decides what becomes of the versions of a key.
 ///
 /// The command is refused if a lock protects the version that would be lost. Nothing is changed yet.
-pub(super) fn succession(
+pub(crate) fn succession(
     txn: &Transaction<'_>,
     context: &Context,
     bucket: &Bucket,
     key: &[u8],
-    current: Option<ObjectRow>,
+    predecessor: Predecessor,
 ) -> Result<Succession, Stop> {
-    let versioning = match bucket.versioning() {
-        // The versions of a deleted bucket with the same name stay until their tombstones arrive.
-        Versioning::None if context.has_merged(bucket) => Versioning::Suspended,
-        versioning => versioning,
-    };
-    let (lost, kept) = match (versioning, current) {
+    let (lost, kept) = match (predecessor.versioning, predecessor.current) {
         (Versioning::Enabled, current) if !planted(Bug::OverwriteLosesVersion) => (None, current),
         (Versioning::Suspended, current) if current.as_ref().is_none_or(|row| row.versioned) => {
             (find_older_null(txn, bucket.id, key)?, current)
@@ -310,38 +274,15 @@ pub(super) fn succession(
     let mut losers = Vec::new();
     if let Some(found) = &lost {
         locks::check_removal(txn, context, &found.row, false)?;
-        losers = sites::null_versions::losers_of(txn, context, bucket.id, key, &found.row)?;
+        losers = hooks::losers_of(txn, context, bucket.id, key, &found.row)?;
     }
     Ok(Succession { lost, losers, kept })
 }
 
 impl Succession {
     /// The version that is lost.
-    pub(super) fn lost(&self) -> Option<&ObjectRow> {
+    pub(crate) fn lost(&self) -> Option<&ObjectRow> {
         self.lost.as_ref().map(|found| &found.row)
-    }
-
-    /// At a site, takes what is lost out of the sum, and returns the stamps by which the next version names it.
-    pub(super) fn note_at_site(
-        &self,
-        txn: &mut Transaction<'_>,
-        context: &Context,
-        bucket: &Bucket,
-        key: &[u8],
-    ) -> Result<Option<Stamps>, Stop> {
-        let Some(lost) = self.lost.as_ref().filter(|_| context.is_site()) else {
-            return Ok(None);
-        };
-        // The next version has no id yet, and its stamps do not depend on it.
-        let mut next = ObjectRow {
-            version: lost.row.version.clone(),
-            ..ObjectRow::default()
-        };
-        for found in self.losers.iter().chain([lost]) {
-            sites::null_versions::note_replacement(&mut next, &found.row)?;
-            sites::null_versions::forget(txn, context, bucket.id, key, &found.row)?;
-        }
-        Ok(next.stamps)
     }
 
     /// Forgets the version that is lost instead of releasing its content. This is a planted bug.
@@ -401,7 +342,7 @@ pub(super) fn put_marker(
         stamps,
         ..ObjectRow::default()
     };
-    sites::sums::replace(txn, context, (bucket.id, key), None, &row)?;
+    hooks::on_version(txn, context, bucket, key, VersionEvent::Created(&row))?;
     usage.add(&row);
     put_older(txn, bucket.id, key, &row)?;
     Ok((version, row))
@@ -420,32 +361,6 @@ pub(crate) fn highest(
         .scan::<VersionKey>(&VersionKey::versions_of(bucket, key), 1)?
         .pop();
     Ok(marker.map(|(_, marker)| marker))
-}
-
-/// Writes a version or a delete marker of another site, at the place that its row version gives it. `highest` is the
-/// [newest one](highest) so far.
-pub(crate) fn insert(
-    txn: &mut Transaction<'_>,
-    (bucket, key): (u64, &[u8]),
-    highest: Option<&ObjectRow>,
-    row: &ObjectRow,
-    usage: &mut Delta,
-) -> Result<(), Stop> {
-    usage.add(row);
-    if highest.is_some_and(|highest| highest.version > row.version) {
-        return put_older(txn, bucket, key, row);
-    }
-    if let Some(current) = highest.filter(|highest| !highest.delete_marker) {
-        put_older(txn, bucket, key, current)?;
-        txn.delete(&objects::newest(bucket, key));
-        usage.objects -= 1;
-    }
-    if row.delete_marker {
-        return put_older(txn, bucket, key, row);
-    }
-    txn.put(&objects::newest(bucket, key), row);
-    usage.objects += 1;
-    Ok(())
 }
 
 /// What the deletion of versions of a key leaves to do. Many of them are often deleted together, and only what
@@ -476,6 +391,7 @@ impl Deletion {
 /// Deletes a version for good.
 pub(crate) fn remove(
     txn: &mut Transaction<'_>,
+    context: &Context,
     bucket: &Bucket,
     key: &[u8],
     found: Found,
@@ -483,8 +399,6 @@ pub(crate) fn remove(
 ) -> Result<(), Stop> {
     let behind = Bound::Excluded(older_key(bucket.id, key, &found.row)?.encode());
     let (is_newest, is_marker) = (found.is_newest, found.row.delete_marker);
-    let losers = found.row.losers.clone();
-    let has_rivals = found.row.is_loser || !losers.is_empty();
     found.release(txn, bucket, key, &mut deletion.usage)?;
     if is_newest {
         txn.delete(&objects::newest(bucket.id, key));
@@ -498,10 +412,7 @@ pub(crate) fn remove(
         // Only a delete marker can be the newest version without a `0x30` row.
         deletion.next = Some(Bound::Included(VersionKey::versions_of(bucket.id, key)));
     }
-    if has_rivals {
-        sites::null_versions::rank(txn, bucket.id, key, &losers)?;
-    }
-    Ok(())
+    hooks::on_version(txn, context, bucket, key, VersionEvent::Removed(&found.row))
 }
 
 /// Makes the first version after `from` the newest one, unless it is a delete marker.
@@ -527,7 +438,7 @@ fn promote(
 }
 
 /// Writes the row of an older version or a delete marker.
-fn put_older(
+pub(crate) fn put_older(
     txn: &mut Transaction<'_>,
     bucket: u64,
     key: &[u8],
@@ -555,7 +466,7 @@ pub(crate) fn older_key(bucket: u64, key: &[u8], row: &ObjectRow) -> Result<Vers
     })
 }
 
-fn null_key(bucket: u64, key: &[u8]) -> NullVersionKey {
+pub(crate) fn null_key(bucket: u64, key: &[u8]) -> NullVersionKey {
     let key = key.to_vec();
     NullVersionKey { bucket, key }
 }

@@ -16,9 +16,9 @@ use cairn_wire::metadata::{
 pub(crate) use border::{BucketSnapshotBorder, BucketSnapshotBorders, VersionSource};
 pub(crate) use diff::diff;
 
-use crate::apply::{ApplyError, Stop, Transaction};
+use crate::apply::ApplyError;
 use crate::query::{QueryError, Rows, versions};
-use crate::sites::bucket_snapshots::progress_of_bucket;
+use crate::sites::hooks;
 
 pub(super) fn stamp_of(version: &[u8]) -> Stamp {
     RowVersion::from_bytes(version)
@@ -48,7 +48,7 @@ pub(super) fn border(
 }
 
 /// Whether this cluster has all rows of a bucket that the site of a snapshot had when it made it. `progress` is that of
-/// [`progress_of_bucket`].
+/// [`hooks::arrival_of_bucket`].
 #[must_use]
 pub(crate) fn has_arrived(row: &BucketSnapshot, progress: &SiteProgress) -> bool {
     if row.position == row.stamp || progress.member == 0 {
@@ -96,11 +96,7 @@ pub(crate) fn get(
     if !query.name.is_empty() {
         found.truncate(1);
     }
-    let progress = match progress_of_bucket(&Transaction::new(rows.0)?, &bucket) {
-        Ok(progress) => progress,
-        Err(Stop::Halt(error)) => return Err(error),
-        Err(Stop::Refused(..)) => return Err(ApplyError::Inconsistent("the progress of a site")),
-    };
+    let progress = hooks::arrival_of_bucket(rows, &bucket)?;
     let own_numbers = vector_of(&progress.positions);
     let mut names = BTreeSet::new();
     let mut snapshots = Vec::new();

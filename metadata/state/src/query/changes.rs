@@ -4,20 +4,19 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, TimedVersion, limits};
-use cairn_sites::{Stamp, Vector};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
     ChangeLogStatus, ChangeRecord, ChangesAnswer, GetChanges, GetReader, ListReaders, NamedReader,
-    ReaderAnswer, ReadersAnswer, SitePeer,
+    ReaderAnswer, ReadersAnswer,
 };
 
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::{ChangeKey, ReaderKey, TrimmedKey, TrimmedRow};
-use crate::keyspace::cluster::{ClusterKey, CountersKey, SettingsKey};
+use crate::keyspace::cluster::{CountersKey, SettingsKey};
 use crate::keyspace::replication::DestinationKey;
-use crate::keyspace::site::ProgressKey;
 use crate::query::{QueryError, Rows, page_size};
+use crate::sites::hooks;
 
 /// The position of a reader that has seen everything before the first change of a new cluster.
 const START: RowVersion = RowVersion {
@@ -207,7 +206,7 @@ fn slowest_reader(rows: &Rows<'_>, age_ms: u64) -> Result<Option<Bytes>, ApplyEr
     let destinations = rows.scan::<DestinationKey>(&[DestinationKey::PREFIX]);
     let destinations = destinations
         .map(|row| row.map(|(_, one)| (one.revision, one.reading.unwrap_or_default().position)));
-    let mut slowest = slowest_peer(rows, &begin)?;
+    let mut slowest = hooks::slowest_peer(rows, &begin)?;
     for row in readers.chain(destinations) {
         let (revision, position) = row?;
         let renewed = RowVersion::from_bytes(&revision).and_then(RowVersion::timed);
@@ -271,17 +270,4 @@ pub(crate) fn end(rows: &Rows<'_>) -> Result<Bytes, ApplyError> {
         }
         None => Ok(to_bytes(before_oldest(&trimmed(rows)?))),
     }
-}
-
-/// The oldest position of this site from `begin` on that a peer has reported. The change log waits for peers as for readers.
-fn slowest_peer(rows: &Rows<'_>, begin: &Bytes) -> Result<Option<Bytes>, ApplyError> {
-    let (Some(progress), Some(cluster)) = (rows.get(&ProgressKey)?, rows.get(&ClusterKey)?) else {
-        return Ok(None);
-    };
-    let position =
-        |peer: &SitePeer| -> Option<Stamp> { Vector::from_bytes(&peer.heard)?.get(cluster.site) };
-    let positions = progress.peers.iter().filter_map(position);
-    let positions =
-        positions.map(|position| Bytes::copy_from_slice(&RowVersion::from(position).to_bytes()));
-    Ok(positions.filter(|position| position >= begin).min())
 }

@@ -26,9 +26,8 @@ use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey};
 use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::object::{self, ListedRow, ObjectKey, ObjectRow};
-use crate::keyspace::site::{ProgressKey, ShadowedKey, SharedBucketKey};
 use crate::keyspace::version::VersionKey;
-use crate::sites::query::{conflicts, duties};
+use crate::sites::hooks;
 
 /// One page of due versions. It ends after a number of rows, whether any of them is due or not.
 pub(super) fn find(rows: &Rows<'_>, query: &FindDue) -> Result<DueAnswer, QueryError> {
@@ -41,16 +40,7 @@ pub(super) fn find(rows: &Rows<'_>, query: &FindDue) -> Result<DueAnswer, QueryE
     if query.older {
         answer.versions = bucket_snapshots::spare_held(rows, query.bucket, answer.versions)?;
     }
-    if let Some(progress) = rows.get(&ProgressKey)?
-        && rows
-            .get(&BucketKey(query.bucket))?
-            .is_none_or(|bucket| !bucket.is_local)
-    {
-        answer
-            .versions
-            .retain(|due| duties::applies_lifecycle(&progress, &due.version));
-        answer.versions = conflicts::spare_open(rows.0, query.bucket, answer.versions)?;
-    }
+    answer.versions = hooks::filter_due(rows, query.bucket, answer.versions)?;
     Ok(answer)
 }
 
@@ -377,25 +367,18 @@ pub(super) fn configured(
     }
     let mut buckets = Vec::new();
     for id in found {
-        // Gateways find the settings by the name of the bucket.
-        if let Some(bucket) = rows.get(&BucketKey(id))?
-            && rows
-                .get(&ShadowedKey(SharedBucketKey::of(&bucket)))?
-                .is_none_or(|shadowed| shadowed.id != id)
-        {
-            buckets.push(bucket);
-        }
+        buckets.extend(rows.get(&BucketKey(id))?);
     }
-    let progress = rows.get(&ProgressKey)?.unwrap_or_default();
-    Ok(ConfiguredAnswer {
+    let mut answer = ConfiguredAnswer {
         buckets,
-        follows_other_site: !duties::leads(&progress),
-        peers: progress.peers.iter().map(duties::heard).collect(),
         next: if read >= limits::CONFIGURED_ROWS_MAX {
             next
         } else {
             0
         },
         time_ms: rows.get(&CountersKey)?.unwrap_or_default().time_ms,
-    })
+        ..ConfiguredAnswer::default()
+    };
+    hooks::complete_configured(rows, &mut answer)?;
+    Ok(answer)
 }

@@ -6,7 +6,8 @@ use cairn_model::limits;
 use cairn_wire::metadata::{EncryptionKeysAnswer, GetEncryptionKeys, KeyState};
 
 use super::{Rows, page_size, second};
-use crate::apply::ApplyError;
+use crate::apply::encryption_keys::is_due;
+use crate::apply::{ApplyError, Stop, Transaction};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
 
@@ -44,7 +45,7 @@ pub(super) fn due(rows: &Rows<'_>, now_ms: u64) -> Result<Option<String>, ApplyE
     for row in rows.scan::<EncryptionKeyKey>(&[EncryptionKeyKey::PREFIX]) {
         let (EncryptionKeyKey(id), key) = row?;
         if key.state() == KeyState::Deleting
-            && crate::sites::query::is_deletion_due(rows.0, &key, now_ms)?
+            && is_due(&Transaction::new(rows.0)?, &key, now_ms).map_err(Stop::into_damage)?
         {
             return Ok(Some(id));
         }

@@ -7,15 +7,22 @@ use bytes::Bytes;
 use cairn_model::RowVersion;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
-    AccountRecord, ChangeEvent, ChangeRecord, KeyStatus, Origin, Refusal, SharedAccessKey,
+    AccountRecord, ChangeEvent, ChangeRecord, KeyStatus, Origin, Refusal, Reply, SharedAccessKey,
     SharedAccount, SharedRecord, SharedRow, User,
 };
 
 use super::{Source, account_row, encoding, tombstones};
-use crate::apply::{Context, Stop, Transaction, changes, refuse, stamps};
+use crate::apply::{Context, Stop, Transaction, changes, refuse, stamps, users};
+use crate::keyspace::KeyKind as _;
+use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::deletion::{AccountNumberKey, AccountNumberRow};
 use crate::keyspace::site::{RegisterKey, RegisterRow};
 use crate::keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
+
+/// The kind of the records of users.
+const USER_KIND: u8 = 1;
+/// The user whose further access keys work without a record.
+const ROOT_USER: &str = "root";
 
 /// An account as deltas have it, unless it is that of the root user.
 pub(crate) fn account(txn: &Transaction<'_>, id: &str) -> Result<Option<SharedAccount>, Stop> {
@@ -141,6 +148,9 @@ pub(crate) fn log_key(
     access_key: String,
     origin: Option<&Origin>,
 ) -> Result<(), Stop> {
+    if !context.is_site() {
+        return Ok(());
+    }
     let key = UserKey(access_key);
     let row = txn.get(&key)?;
     if is_root {
@@ -372,4 +382,59 @@ fn put_access_key(
     txn.delete(&RegisterKey::AccessKey(shared.access_key.clone()));
     txn.put(&UserKey(shared.access_key), &row);
     Ok(())
+}
+
+/// Whether an access key of an account has lost its user, whom another site has deleted. Such a key does not work.
+pub(crate) fn is_orphan(
+    txn: &Transaction<'_>,
+    context: &Context,
+    account: &str,
+    row: &User,
+) -> Result<bool, Stop> {
+    if !context.merges_safely() {
+        return Ok(false);
+    }
+    let user = RecordKey {
+        account: account.to_owned(),
+        kind: USER_KIND,
+        name: row.user.clone(),
+    };
+    let is_of_user = row.id == account && !["", ROOT_USER].contains(&row.user.as_str());
+    Ok(is_of_user && txn.get(&user)?.is_none())
+}
+
+/// Gives an account the number that it would get at a site, because a store that this one joins has its present one.
+pub(super) fn renumber(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    id: String,
+    origin: Option<&Origin>,
+) -> Result<Reply, Stop> {
+    let key = AccountKey(id.clone());
+    let Some(mut row) = txn.get(&key)?.filter(|row| !row.root) else {
+        return refuse(Refusal::NoSuchUser);
+    };
+    row.number = cairn_sites::account_number(&id);
+    let number = AccountNumberKey(row.number);
+    if context.is_site() || txn.get(&number)?.is_some_and(|other| other.account != id) {
+        return refuse(Refusal::UserConflict);
+    }
+    let stamp = changes::stamp(txn, context);
+    // Gateways keep the ARNs of its users until the revision changes.
+    row.revision = stamps::stored(stamp);
+    txn.put(&key, &row);
+    txn.put(&number, &AccountNumberRow { account: key.0 });
+    for (key, mut bucket) in txn.scan::<BucketKey>(&[BucketKey::PREFIX], usize::MAX)? {
+        if bucket.owner == id {
+            bucket.owner_number = row.number;
+            txn.put(&key, &bucket);
+        }
+    }
+    users::log(
+        txn,
+        context,
+        (stamp, ChangeEvent::AccountChanged, id),
+        origin,
+    )?;
+    Ok(Reply::default())
 }

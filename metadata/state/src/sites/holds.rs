@@ -106,9 +106,6 @@ pub(crate) fn keep_version(
     bucket: &Bucket,
     row: &ObjectRow,
 ) -> Result<(), Stop> {
-    if txn.counters().held_buckets == 0 {
-        return Ok(());
-    }
     let version = version_row::read(row)?;
     let annotations = row.annotations.clone().unwrap_or_default();
     let kept = KeptRow {
@@ -126,9 +123,6 @@ pub(crate) fn keep_annotation(
     bucket: &Bucket,
     row: &AnnotationRow,
 ) -> Result<(), Stop> {
-    if txn.counters().held_buckets == 0 {
-        return Ok(());
-    }
     let written = stamp(&row.stamp)?;
     let kept = KeptRow {
         domain: bucket.domain,

@@ -234,7 +234,7 @@ pub(super) fn visit_buckets(txn: &mut Transaction<'_>, context: &Context) -> Res
     let Some(mut progress) = txn.get(&ProgressKey)?.filter(|row| row.next_bucket != 0) else {
         return Ok(false);
     };
-    super::require_caught_up(context)?;
+    super::serving::require_caught_up(context)?;
     if progress.sharings.len() >= limits::SITE_SHARINGS_MAX {
         return Ok(true);
     }

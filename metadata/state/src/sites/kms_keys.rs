@@ -26,30 +26,32 @@ use crate::keyspace::object::ObjectRow;
 use crate::keyspace::round::OwedKey;
 use crate::keyspace::site::ProgressKey;
 
-/// Adds the stamp of a client's change to the row that has the change.
-pub(crate) fn note_change(key: &mut EncryptionKey, change: &Change, position: RowVersion) {
-    let stamp = stamps::stored(Some(position));
+/// Adds the stamp of a client's change to the row that has the change, and what this site knows to a scheduled deletion.
+pub(crate) fn on_encryption_key(
+    txn: &Transaction<'_>,
+    context: &Context,
+    key: &mut EncryptionKey,
+    change: &Change,
+    position: Option<RowVersion>,
+) -> Result<(), Stop> {
+    if let Change::DeleteAfterMs(wait_ms) = *change
+        && tracks_uses(context)
+    {
+        let mut knew = progress::load(txn)?.progress.vector;
+        knew.join(&encoding::vector(&key.uses)?);
+        key.knew = encoding::vector_bytes(&knew);
+        key.wait_ms = wait_ms;
+    }
+    if position.is_none() || !context.is_site() {
+        return Ok(());
+    }
+    let stamp = stamps::stored(position);
     match (change, key.versions.last_mut()) {
         (Change::Add(_), Some(added)) => added.stamp = stamp,
         (Change::Set(_) | Change::DeleteAfterMs(_), _) => {
             (key.stamp, key.position) = (stamp.clone(), stamp)
         }
         (Change::Add(_) | Change::Delete(_), _) => {}
-    }
-}
-
-/// Adds what this site knows to a deletion that a client schedules.
-pub(crate) fn note_scheduling(
-    txn: &Transaction<'_>,
-    context: &Context,
-    key: &mut EncryptionKey,
-    wait_ms: u64,
-) -> Result<(), Stop> {
-    if tracks_uses(context) {
-        let mut knew = progress::load(txn)?.progress.vector;
-        knew.join(&encoding::vector(&key.uses)?);
-        key.knew = encoding::vector_bytes(&knew);
-        key.wait_ms = wait_ms;
     }
     Ok(())
 }
@@ -149,16 +151,14 @@ fn report_kept(
     restrictions::report(txn, context, restriction)
 }
 
-/// Whether the next step of a scheduled deletion can be taken: its waiting period begins, or the key is deleted.
-pub(crate) fn is_due(
+/// Whether a site has not confirmed a scheduled deletion, or a version that has not arrived may need the key.
+pub(crate) fn delays_key_deletion(
     txn: &Transaction<'_>,
     key: &EncryptionKey,
     now_ms: u64,
 ) -> Result<bool, Stop> {
-    if key.state() != KeyState::Deleting || !is_confirmed(txn, key)? {
-        return Ok(false);
-    }
-    Ok(key.wait_ms != 0 || key.delete_at_ms <= now_ms && !may_be_owed(txn, &key.id)?)
+    let is_last_step = key.wait_ms == 0 && key.delete_at_ms <= now_ms;
+    Ok(!is_confirmed(txn, key)? || is_last_step && may_be_owed(txn, &key.id)?)
 }
 
 /// Whether a version that has not arrived may need a key. Confirmations pass such versions.

@@ -9,7 +9,7 @@ use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
     Bucket, BucketDefaults, BucketSharing, ChangeEvent, ChangeRecord, LocalBucketName, Origin,
-    Refusal, Reply, SharedRow, SiteProgress,
+    Refusal, Reply, SharedRow, SiteProgress, Versioning,
 };
 
 use super::progress::{older_peer, require_level_of_peers};
@@ -56,8 +56,28 @@ pub(super) fn put_defaults(
     Ok(Reply::default())
 }
 
+/// Decides whether a new bucket stays at this site, and returns the versioning that it gets by default.
+pub(crate) fn before_bucket_creation(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    bucket: &mut Bucket,
+    is_local: bool,
+) -> Result<Versioning, Stop> {
+    let kind = admit_new(txn, context, &bucket.name, is_local)?;
+    if kind.local || context.cluster()?.serves_own {
+        bucket.is_local = true;
+        bucket.awaits_sharing = !kind.local;
+        take_name(txn, context, &bucket.name)?;
+    }
+    if kind.without_versioning {
+        Ok(Versioning::None)
+    } else {
+        Ok(Versioning::Enabled)
+    }
+}
+
 /// Returns what a new bucket is like. The command is refused if a local bucket of another site has its name.
-pub(crate) fn admit_new(
+fn admit_new(
     txn: &Transaction<'_>,
     context: &Context,
     name: &str,
@@ -320,7 +340,7 @@ pub(super) fn stamp_next(txn: &mut Transaction<'_>, context: &Context) -> Result
     else {
         return Ok(Reply::default());
     };
-    super::require_caught_up(context)?;
+    super::serving::require_caught_up(context)?;
     // The buckets take turns, so that a small one does not wait for a large one.
     let mut sharing = progress.sharings.remove(0);
     if let Some(bucket) = txn.get(&BucketKey(sharing.bucket))? {

@@ -10,8 +10,8 @@ use cairn_wire::metadata::{
 };
 
 use super::progress::{self, Exchange};
-use super::{Source, encoding, joining, leaving, local_buckets, returning, sums};
-use crate::apply::{Context, Stop, Transaction, changes, malformed, refuse, stamps, usage, users};
+use super::{Source, accounts, encoding, joining, leaving, local_buckets, returning, sums};
+use crate::apply::{Context, Stop, Transaction, changes, malformed, refuse, stamps, usage};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -41,7 +41,7 @@ pub(crate) fn change(
             returning::note_checked(txn, reached)
         }
         Some(Change::Renumber(id)) if joining::exists(context) => {
-            users::renumber(txn, context, id, origin)
+            accounts::renumber(txn, context, id, origin)
         }
         Some(Change::Leave(number)) if joining::exists(context) => {
             leaving::leave(txn, context, number, origin)

@@ -8,17 +8,55 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::RowVersion;
-use cairn_wire::metadata::Bucket;
+use cairn_wire::metadata::{Bucket, DeleteOutcome, Stamps, Versioning};
 
 use super::{conflicts, losers, names, sums, version_row};
-use crate::apply::versions::{self, Deletion, Found};
-use crate::apply::{Context, Stop, Transaction, locks, stamps};
+use crate::apply::deletions::{Cause, refused, remove_version};
+use crate::apply::versions::{self, Deletion, Found, Predecessor, Succession, null_key, put_older};
+use crate::apply::{Context, Stop, Transaction, bucket_snapshots, locks, objects, stamps};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::site::TombstoneKey;
 
 /// The tombstones of a key that are read at once. Mostly the first one decides.
 const TOMBSTONES_STEP: usize = 8;
+
+impl Found {
+    /// Like [`Found::save`], and makes the version a loser or the null version.
+    pub(super) fn save_as_loser(
+        mut self,
+        txn: &mut Transaction<'_>,
+        bucket: u64,
+        key: &[u8],
+        is_loser: bool,
+    ) -> Result<(), Stop> {
+        if !self.is_newest() && !self.row.versioned {
+            txn.delete(&null_key(bucket, key));
+        }
+        self.row.is_loser = is_loser;
+        self.row.versioned = is_loser;
+        if self.is_newest() {
+            self.save(txn, bucket, key)
+        } else {
+            put_older(txn, bucket, key, &self.row)
+        }
+    }
+
+    /// Like [`Found::save`], and makes a null version or a loser an ordinary version with an id.
+    pub(super) fn save_with_id(
+        &mut self,
+        txn: &mut Transaction<'_>,
+        bucket: u64,
+        key: &[u8],
+    ) -> Result<(), Stop> {
+        if !self.is_newest() && !self.row.versioned {
+            txn.delete(&null_key(bucket, key));
+        }
+        self.row.is_loser = false;
+        self.row.versioned = true;
+        self.save(txn, bucket, key)
+    }
+}
 
 pub(super) fn find_each(
     txn: &Transaction<'_>,
@@ -44,6 +82,23 @@ pub(super) fn all(txn: &Transaction<'_>, bucket: u64, key: &[u8]) -> Result<Vec<
     Ok(all)
 }
 
+/// What a PUT or DELETE finds under a key whose `0x30` row is `current`.
+pub(super) fn predecessor(
+    context: &Context,
+    bucket: &Bucket,
+    current: Option<ObjectRow>,
+) -> Predecessor {
+    let versioning = match bucket.versioning() {
+        // The versions of a deleted bucket with the same name stay until their tombstones arrive.
+        Versioning::None if context.has_merged(bucket) => Versioning::Suspended,
+        versioning => versioning,
+    };
+    Predecessor {
+        current,
+        versioning,
+    }
+}
+
 /// The losers that go with a null version when a client overwrites or deletes it. Their locks can refuse that.
 pub(crate) fn losers_of(
     txn: &Transaction<'_>,
@@ -59,8 +114,32 @@ pub(crate) fn losers_of(
     Ok(losers)
 }
 
+/// Takes the versions that a client replaces out of the sum, and returns the stamps by which the next version names them.
+pub(crate) fn on_replacement(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    bucket: &Bucket,
+    key: &[u8],
+    succession: &Succession,
+) -> Result<Option<Stamps>, Stop> {
+    let Some(lost) = succession.lost().filter(|_| context.is_site()) else {
+        return Ok(None);
+    };
+    // The next version has no id yet, and its stamps do not depend on it.
+    let mut next = ObjectRow {
+        version: lost.version.clone(),
+        ..ObjectRow::default()
+    };
+    let losers = succession.losers.iter().map(|found| &found.row);
+    for row in losers.chain([lost]) {
+        note_replacement(&mut next, row)?;
+        forget(txn, context, bucket.id, key, row)?;
+    }
+    Ok(next.stamps)
+}
+
 /// Makes a row name a null version that a client replaces with it.
-pub(crate) fn note_replacement(row: &mut ObjectRow, older: &ObjectRow) -> Result<(), Stop> {
+fn note_replacement(row: &mut ObjectRow, older: &ObjectRow) -> Result<(), Stop> {
     let mut version = version_row::read(row)?;
     version.replace(&version_row::read(older)?);
     let replaced = super::encoding::vector_bytes(&version.replaced);
@@ -80,22 +159,41 @@ pub(crate) fn forget(
     conflicts::forget(txn, (bucket, key), row)
 }
 
-/// Deletes the losers of a null version that a client deletes. Its tombstone will name them.
-pub(crate) fn delete_losers(
+/// Deletes an object of a shared bucket without versioning. Other sites need the tombstone of its version.
+pub(super) fn delete(
     txn: &mut Transaction<'_>,
     context: &Context,
     bucket: &Bucket,
     key: &[u8],
-    null: &mut ObjectRow,
-    deletion: &mut Deletion,
-) -> Result<(), Stop> {
-    for loser in losers_of(txn, context, bucket.id, key, null)? {
-        note_replacement(null, &loser.row)?;
-        forget(txn, context, bucket.id, key, &loser.row)?;
-        versions::remove(txn, bucket, key, loser, deletion)?;
+    predecessor: Predecessor,
+    cause: &Cause<'_>,
+) -> Result<DeleteOutcome, Stop> {
+    // The locks of the version and its losers protect them as they do against a PUT.
+    if let Err(stop) = versions::succession(txn, context, bucket, key, predecessor) {
+        return refused(stop);
     }
-    null.losers.clear();
-    Ok(())
+    let Some(mut row) = objects::current(txn, bucket.id, key)? else {
+        return Ok(DeleteOutcome::default());
+    };
+    // A refusal must come before the losers are gone.
+    if !row.losers.is_empty()
+        && let Err(stop) =
+            bucket_snapshots::check_removal(txn, bucket, key, &Found::newest(row.clone()))
+    {
+        return refused(stop);
+    }
+    let mut deletion = Deletion::default();
+    // Clients expect that no older object takes the place of a deleted one. The tombstone will name the losers.
+    for loser in losers_of(txn, context, bucket.id, key, &row)? {
+        note_replacement(&mut row, &loser.row)?;
+        forget(txn, context, bucket.id, key, &loser.row)?;
+        versions::remove(txn, context, bucket, key, loser, &mut deletion)?;
+    }
+    row.losers.clear();
+    let found = Found::newest(row);
+    let outcome = remove_version(txn, context, bucket, key, found, cause, &mut deletion)?;
+    deletion.complete(txn, context, bucket, key)?;
+    Ok(outcome)
 }
 
 /// Makes the newest one the null version and the others its losers, after one has come or gone. `ids` are those that the

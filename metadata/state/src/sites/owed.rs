@@ -11,6 +11,7 @@ use cairn_wire::metadata::{
 };
 
 use super::{Source, names, version_row, versions, withheld};
+use crate::apply::versions::highest;
 use crate::apply::{Context, Stop, Transaction, changes, malformed};
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::round::OwedKey;
@@ -192,7 +193,7 @@ fn is_given_up(txn: &Transaction<'_>, member: u32, name: &TombstoneKey) -> Resul
     let (Some(removed), Some(bucket)) = (removed, names::find(txn, &name.bucket)?) else {
         return Ok(false);
     };
-    let highest = versions::highest(txn, bucket.id, &name.key)?;
+    let highest = highest(txn, bucket.id, &name.key)?;
     Ok(highest.is_some_and(|row| row.version > removed.stamp))
 }
 

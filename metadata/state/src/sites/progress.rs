@@ -10,7 +10,7 @@ use cairn_wire::metadata::{
 };
 
 use super::encoding::{stamp, stamp_bytes, timed, vector, vector_bytes};
-use crate::apply::{Stop, Transaction, malformed, refuse};
+use crate::apply::{Context, Stop, Transaction, malformed, refuse};
 use crate::keyspace::change::{ChangeKey, TrimmedKey};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
 use crate::keyspace::site::{MemberKey, ProgressKey};
@@ -219,8 +219,17 @@ pub(super) fn store(txn: &mut Transaction<'_>, exchange: &Exchange) -> Result<()
     Ok(())
 }
 
-/// Continues after a restore. `exchange` was loaded before the first change with the new site number was logged.
-pub(crate) fn restored(txn: &mut Transaction<'_>, mut exchange: Exchange) -> Result<(), Stop> {
+/// Continues after a restore. The progress is loaded before `begin` logs the first change with the new site number.
+pub(crate) fn around_restore(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    begin: impl FnOnce(&mut Transaction<'_>) -> Result<(), Stop>,
+) -> Result<(), Stop> {
+    if !context.is_site() {
+        return begin(txn);
+    }
+    let mut exchange = load(txn)?;
+    begin(txn)?;
     let (_, position) = ends_of_log(txn)?;
     exchange.progress.restored(position);
     store(txn, &exchange)

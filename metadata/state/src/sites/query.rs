@@ -6,7 +6,7 @@ mod annotations;
 pub(crate) mod conflicts;
 pub(crate) mod deltas;
 pub(crate) mod digests;
-pub(crate) mod duties;
+pub(super) mod duties;
 pub(crate) mod held_rows;
 mod names;
 pub(crate) mod rounds;
@@ -18,13 +18,13 @@ use cairn_sites::Row as _;
 use cairn_store::View;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
-    EncryptionKey, ExamineVersions, ExaminedVersion, ExaminedVersions, PurgeTombstones, SumVersions,
+    ExamineVersions, ExaminedVersion, ExaminedVersions, PurgeTombstones, SumVersions,
 };
 
 use crate::apply::{ApplyError, Stop, Transaction};
 use crate::query::QueryError;
 use crate::sites::rounds::needs::{self, Effect};
-use crate::sites::{encoding, kms_keys, owed, progress, tombstones, version_row, versions};
+use crate::sites::{encoding, owed, progress, tombstones, version_row, versions};
 
 /// Reads the rows of a site. What would refuse a command makes the query malformed.
 fn read<T>(
@@ -34,17 +34,6 @@ fn read<T>(
     read(&Transaction::new(view)?).map_err(|stop| match stop {
         Stop::Refused(..) => QueryError::Malformed("the cluster is no site, or a field is invalid"),
         Stop::Halt(error) => error.into(),
-    })
-}
-
-/// Like [`read`], for the planners of the leader. Only damaged rows can be refused there.
-fn plan<T>(
-    view: &dyn View,
-    plan: impl FnOnce(&Transaction<'_>) -> Result<T, Stop>,
-) -> Result<T, ApplyError> {
-    plan(&Transaction::new(view)?).map_err(|stop| match stop {
-        Stop::Refused(..) => ApplyError::Inconsistent("a row of sites has an invalid stamp"),
-        Stop::Halt(error) => error,
     })
 }
 
@@ -73,39 +62,32 @@ pub(crate) fn examine(
     Ok(ExaminedVersions { versions })
 }
 
-/// Whether the scheduled deletion of a KMS key can take its next step.
-pub(crate) fn is_deletion_due(
-    view: &dyn View,
-    key: &EncryptionKey,
-    now_ms: u64,
-) -> Result<bool, ApplyError> {
-    plan(view, |txn| kms_keys::is_due(txn, key, now_ms))
-}
-
 /// The next command that the leader of a site has to propose, if there is one.
 ///
 /// # Errors
 /// The store fails, or a row cannot be read.
 pub fn site_work(view: &dyn View) -> Result<Option<Command>, ApplyError> {
-    plan(view, |txn| {
-        let cluster = txn.cluster()?.unwrap_or_default();
-        let visit = Command::SumVersions(SumVersions {});
-        let has_been_site = cluster.is_site || !cluster.former_numbers.is_empty();
-        if has_been_site && let Some(command) = rounds::work(txn)? {
-            return Ok(Some(command));
-        }
-        if !cluster.is_site {
-            return Ok((!cluster.site_rows_from.is_empty()).then_some(visit));
-        }
-        // A tombstone stays for as long as the log has its change, so that a site can be restored from a backup of that age.
-        let exchange = progress::load(txn)?;
-        let progress = exchange.progress;
-        if !tombstones::confirmed(txn, &progress, progress.trimmed, 1)?.is_empty() {
-            let last = encoding::stamp_bytes(progress.trimmed);
-            return Ok(Some(Command::PurgeTombstones(PurgeTombstones { last })));
-        }
-        let has_buckets = !exchange.sharings.is_empty() || exchange.next_bucket != 0;
-        let is_sharing = has_buckets && progress.accepts_writes();
-        Ok((cluster.is_summing || is_sharing).then_some(visit))
-    })
+    next_work(&Transaction::new(view)?).map_err(Stop::into_damage)
+}
+
+fn next_work(txn: &Transaction<'_>) -> Result<Option<Command>, Stop> {
+    let cluster = txn.cluster()?.unwrap_or_default();
+    let visit = Command::SumVersions(SumVersions {});
+    let has_been_site = cluster.is_site || !cluster.former_numbers.is_empty();
+    if has_been_site && let Some(command) = rounds::work(txn)? {
+        return Ok(Some(command));
+    }
+    if !cluster.is_site {
+        return Ok((!cluster.site_rows_from.is_empty()).then_some(visit));
+    }
+    // A tombstone stays for as long as the log has its change, so that a site can be restored from a backup of that age.
+    let exchange = progress::load(txn)?;
+    let progress = exchange.progress;
+    if !tombstones::confirmed(txn, &progress, progress.trimmed, 1)?.is_empty() {
+        let last = encoding::stamp_bytes(progress.trimmed);
+        return Ok(Some(Command::PurgeTombstones(PurgeTombstones { last })));
+    }
+    let has_buckets = !exchange.sharings.is_empty() || exchange.next_bucket != 0;
+    let is_sharing = has_buckets && progress.accepts_writes();
+    Ok((cluster.is_summing || is_sharing).then_some(visit))
 }

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::apply::stamps::Part;
 use crate::apply::usage::Delta;
-use crate::apply::versions::{Deletion, Found};
+use crate::apply::versions::{Deletion, Found, highest, put_older};
 use crate::apply::{
     Context, Stop, Transaction, changes, imports, malformed, manifests, objects, recodings, refuse,
     stamps, usage, versions,
@@ -26,8 +26,6 @@ use crate::apply::{
 use crate::keyspace::object::{InlineKey, ObjectRow};
 use crate::keyspace::site::{SharedBucketKey, TombstoneKey, TombstoneRow};
 use crate::keyspace::user::AccountKey;
-
-pub(crate) use crate::apply::versions::highest;
 
 /// The row of a version or of its tombstone.
 pub(crate) fn read(txn: &Transaction<'_>, key: &TombstoneKey) -> Result<Option<ObjectRow>, Stop> {
@@ -494,7 +492,7 @@ impl Merging<'_> {
         let key = self.key.key.as_slice();
         bucket_snapshots::mark_holders(txn, self.context, bucket, key, &found.row)?;
         let mut deletion = Deletion::default();
-        versions::remove(txn, bucket, key, found, &mut deletion)?;
+        versions::remove(txn, self.context, bucket, key, found, &mut deletion)?;
         deletion.complete(txn, self.context, bucket, key)
     }
 
@@ -586,7 +584,7 @@ impl Merging<'_> {
             conflicts::note(txn, (bucket, key), highest, row)?;
         }
         let mut usage = Delta::unlimited();
-        versions::insert(txn, (bucket, key), highest, row, &mut usage)?;
+        insert(txn, (bucket, key), highest, row, &mut usage)?;
         if let Some(rival) = rival {
             null_versions::rank(txn, bucket, key, &row.version)?;
             row.versioned = row.version < rival.row.version;
@@ -670,4 +668,30 @@ impl Merging<'_> {
         self.remove(txn, &bucket, found)?;
         buckets::remove_if_emptied(txn, self.context, self.source, &bucket)
     }
+}
+
+/// Writes a version or a delete marker of another site, at the place that its row version gives it. `highest` is the
+/// [newest one](highest) so far.
+fn insert(
+    txn: &mut Transaction<'_>,
+    (bucket, key): (u64, &[u8]),
+    highest: Option<&ObjectRow>,
+    row: &ObjectRow,
+    usage: &mut Delta,
+) -> Result<(), Stop> {
+    usage.add(row);
+    if highest.is_some_and(|highest| highest.version > row.version) {
+        return put_older(txn, bucket, key, row);
+    }
+    if let Some(current) = highest.filter(|highest| !highest.delete_marker) {
+        put_older(txn, bucket, key, current)?;
+        txn.delete(&objects::newest(bucket, key));
+        usage.objects -= 1;
+    }
+    if row.delete_marker {
+        return put_older(txn, bucket, key, row);
+    }
+    txn.put(&objects::newest(bucket, key), row);
+    usage.objects += 1;
+    Ok(())
 }

@@ -9,7 +9,7 @@ use cairn_wire::metadata::{Bucket, BucketSetting, Destination, Origin, Refusal, 
 
 use crate::apply::{Context, Stop, Transaction, refuse, settings};
 use crate::keyspace::bucket::BucketSettingRow;
-use crate::sites::progress;
+use crate::sites::hooks::{self, Intent};
 
 fn stored(txn: &Transaction<'_>, bucket: u64, kind: u32) -> Result<Option<BucketSettingRow>, Stop> {
     let row = txn.get(&settings::key(bucket, kind)?)?;
@@ -39,9 +39,7 @@ pub(super) fn put(
         if setting.document.len() > limits::SHARED_RULES_LEN_MAX {
             return refuse(Refusal::TooLarge);
         }
-        if context.is_site() {
-            progress::require_level_of_peers(txn, LEVEL_OF_FAILOVER, Refusal::TooSoon)?;
-        }
+        hooks::admit(txn, context, Intent::PutSharedReplicationRules)?;
     }
     let replaced = match stored(txn, bucket.id, LOCAL_REPLICATION)? {
         Some(_) => LOCAL_REPLICATION,

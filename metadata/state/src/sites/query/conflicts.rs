@@ -9,6 +9,7 @@ use cairn_wire::metadata::{
 };
 
 use super::read;
+use crate::apply::versions::highest;
 use crate::apply::{Stop, Transaction};
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::object::ObjectRow;
@@ -16,7 +17,6 @@ use crate::keyspace::site::{ConflictKey, ConflictRow, ShadowedKey, SharedBucketK
 use crate::keyspace::{KeyKind as _, rows_of_key, rows_of_keys_with};
 use crate::query::QueryError;
 use crate::sites::conflicts::{stamp_of, written};
-use crate::sites::versions::highest;
 use crate::sites::{losers, version_row};
 
 /// The rows that one answer reads.
@@ -56,7 +56,7 @@ pub(crate) fn list(view: &dyn View, query: &ListConflicts) -> Result<ConflictsAn
 }
 
 /// Leaves out the due versions that open conflicts need.
-pub(crate) fn spare_open(
+pub(super) fn spare_open(
     view: &dyn View,
     bucket: u64,
     versions: Vec<DueVersion>,

@@ -11,7 +11,8 @@ use crate::keyspace::object::{ObjectKey, ObjectRow};
 const PLAIN: &str = "plain";
 
 pub(super) fn keeps_id(row: &ObjectRow) -> bool {
-    crate::sites::version_row::defeat(row).keeps_id
+    let defeat = row.stamps.as_ref().and_then(|one| one.defeat.as_deref());
+    defeat.is_some_and(|defeat| defeat.keeps_id)
 }
 
 pub(super) fn decide_manually(site: &mut Site, bucket: &str) {
