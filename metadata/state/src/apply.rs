@@ -132,6 +132,14 @@ pub(crate) fn malformed<T>(what: &str) -> Result<T, Stop> {
     Err(Stop::Refused(Refusal::Malformed, what.to_owned()))
 }
 
+/// The reply of a command whose only result is a number.
+pub(crate) fn reply_with(number: u64) -> Reply {
+    Reply {
+        number,
+        ..Reply::default()
+    }
+}
+
 /// What a command needs besides its own fields.
 #[derive(Clone)]
 pub(crate) struct Context {
@@ -157,22 +165,25 @@ impl Context {
         }
     }
 
+    /// Whether the cluster exists and has reached a feature level.
+    pub(crate) fn has_level(&self, level: u32) -> bool {
+        let cluster = self.cluster.as_ref();
+        cluster.is_some_and(|cluster| cluster.has_level(level))
+    }
+
     /// Whether the cluster has reached the level of stamps. Below it, rows and changes lack the fields of that level.
     pub(crate) fn has_stamps(&self) -> bool {
-        let cluster = self.cluster.as_ref();
-        cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_STAMPS))
+        self.has_level(LEVEL_OF_STAMPS)
     }
 
     /// Whether the cluster has reached [`LEVEL_OF_DIGEST_KINDS`].
     pub(crate) fn has_digest_kinds(&self) -> bool {
-        let cluster = self.cluster.as_ref();
-        cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_DIGEST_KINDS))
+        self.has_level(LEVEL_OF_DIGEST_KINDS)
     }
 
     /// Whether the cluster has reached [`LEVEL_OF_SAFE_RESTORES`].
     pub(crate) fn has_safe_restores(&self) -> bool {
-        let cluster = self.cluster.as_ref();
-        cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SAFE_RESTORES))
+        self.has_level(LEVEL_OF_SAFE_RESTORES)
     }
 }
 

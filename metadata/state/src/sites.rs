@@ -54,7 +54,7 @@ use cairn_wire::metadata::{
 use self::account_row::SharedAccountRow;
 use self::progress::Exchange;
 use crate::apply::manifests::References;
-use crate::apply::{Context, Stop, Transaction, changes, malformed};
+use crate::apply::{Context, Stop, Transaction, changes, malformed, reply_with};
 use crate::keyspace::site::SharedBucketKey;
 
 pub(crate) use buckets::put_options;
@@ -82,8 +82,7 @@ impl Context {
 
     /// Whether the cluster is a site that has reached [`LEVEL_OF_SAFE_MERGES`].
     fn merges_safely(&self) -> bool {
-        let cluster = self.cluster.as_ref();
-        cluster.is_some_and(|cluster| cluster.is_site && cluster.has_level(LEVEL_OF_SAFE_MERGES))
+        self.is_site() && self.has_level(LEVEL_OF_SAFE_MERGES)
     }
 }
 
@@ -176,10 +175,7 @@ pub(crate) fn merge(
     for key in &touched {
         buckets::keep_if_needed(txn, context, &exchange.progress, key)?;
     }
-    Ok(Reply {
-        number: u64::from(!is_complete),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(!is_complete)))
 }
 
 /// Refuses a delta whose rows must not be merged. Otherwise the clock of this site passes all their stamps.

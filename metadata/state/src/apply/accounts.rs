@@ -20,8 +20,7 @@ use crate::sites::hooks::{self, AccountEvent, Intent};
 /// Whether the cluster has reached the level of access control. Below it, the commands have the
 /// outcome that builds without them give them.
 pub(super) fn exist(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_ACCESS_CONTROL))
+    context.has_level(LEVEL_OF_ACCESS_CONTROL)
 }
 
 /// Changes records and access keys, or nothing if one of the changes is impossible.

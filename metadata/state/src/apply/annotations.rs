@@ -26,7 +26,7 @@ use super::usage::Delta;
 use super::versions::Found;
 use super::{
     ApplyError, Context, Stop, Transaction, buckets, changes, locks, malformed, manifests, objects,
-    refuse, stamps, usage, versions,
+    refuse, reply_with, stamps, usage, versions,
 };
 use crate::keyspace::annotation::{self, AnnotationKey, AnnotationRow};
 use crate::keyspace::object::ObjectRow;
@@ -192,10 +192,7 @@ pub(super) fn delete(
 }
 
 fn unfinished() -> Reply {
-    Reply {
-        number: UNFINISHED,
-        ..Reply::default()
-    }
+    reply_with(UNFINISHED)
 }
 
 /// The version that a command names, if its annotations can be changed. As on AWS, a lock also protects

@@ -8,7 +8,7 @@ use cairn_wire::metadata::{
 
 use super::{
     Context, Stop, Transaction, bucket_snapshots, changes, locks, malformed, refuse, replication,
-    settings, stamps, usage, versions,
+    reply_with, settings, stamps, usage, versions,
 };
 use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketNameRow, DeadBucketKey};
 use crate::keyspace::object::ObjectKey;
@@ -57,10 +57,7 @@ pub(super) fn create(
     txn.put(&BucketKey(bucket.id), &bucket);
     let record = changes::of_bucket(ChangeEvent::BucketCreated, &bucket);
     changes::log_stamped(txn, context, stamp, record, command.origin.as_ref())?;
-    Ok(Reply {
-        number: bucket.id,
-        ..Reply::default()
-    })
+    Ok(reply_with(bucket.id))
 }
 
 /// Takes a name and an id for a new bucket, and begins its usage. The caller completes and writes its row.

@@ -14,7 +14,7 @@ use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, Origin, PutReader, Refusal, Reply, TrimChanges,
 };
 
-use super::{Context, Stop, Transaction, malformed, refuse, targets, versions};
+use super::{Context, Stop, Transaction, malformed, refuse, reply_with, targets, versions};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::{ChangeKey, ReaderKey, ReaderRow, TrimmedKey, TrimmedRow};
 use crate::keyspace::object::ObjectRow;
@@ -168,8 +168,7 @@ pub(super) fn add_position(txn: &Transaction<'_>, context: &Context, reply: &mut
 }
 
 fn has_receipts(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_RECEIPTS))
+    context.has_level(LEVEL_OF_RECEIPTS)
 }
 
 /// Adds a change to the totals of its bucket. Readers know from the difference of two records how much is between them.
@@ -240,10 +239,7 @@ pub(super) fn trim(txn: &mut Transaction<'_>, command: &TrimChanges) -> Result<R
         };
         txn.put(&TrimmedKey, &row);
     }
-    Ok(Reply {
-        number: u64::from(more),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(more)))
 }
 
 /// Stores where a reader of the log is, unless another gateway has done that since the sender has read

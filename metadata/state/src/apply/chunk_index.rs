@@ -12,7 +12,7 @@ use cairn_model::{ChunkId, limits};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::Reply;
 
-use super::{ApplyError, Context, Stop, Transaction};
+use super::{ApplyError, Context, Stop, Transaction, reply_with};
 use crate::keyspace::chunk::{ChunkKey, ChunkRow};
 use crate::keyspace::chunk_index::{
     ChunkTotal, IncarnationKey, IndexingKey, IndexingRow, TotalRow,
@@ -131,8 +131,5 @@ pub(super) fn add_next(txn: &mut Transaction<'_>, context: &Context) -> Result<R
     };
     let reached = last.encode().into();
     txn.put(&IndexingKey, &IndexingRow { reached });
-    Ok(Reply {
-        number: rows.len() as u64,
-        ..Reply::default()
-    })
+    Ok(reply_with(rows.len() as u64))
 }

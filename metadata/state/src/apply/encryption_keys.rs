@@ -28,8 +28,7 @@ const DAY_MS: u64 = 24 * 3_600 * 1_000;
 /// Whether the cluster has reached the level of encryption. Below it, the commands have the outcome that
 /// builds without encryption give them.
 pub(super) fn exist(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_ENCRYPTION))
+    context.has_level(LEVEL_OF_ENCRYPTION)
 }
 
 /// Creates or changes a key.

@@ -8,8 +8,8 @@ use cairn_wire::metadata::{BeginDelete, Condemned, FinishDelete, JudgeOrphans, R
 
 use super::chunks::{chunk_id, condemn};
 use super::{
-    ApplyError, Context, Stop, Transaction, generation, malformed, pins, refuse, repairs, sessions,
-    successors,
+    ApplyError, Context, Stop, Transaction, generation, malformed, pins, refuse, repairs,
+    reply_with, sessions, successors,
 };
 use crate::keyspace::chunk::{ChunkKey, ChunkState};
 use crate::keyspace::condemned::{CondemnedKey, CondemnedRow};
@@ -60,10 +60,7 @@ pub(super) fn begin_delete(
             },
         );
     }
-    Ok(Reply {
-        number: token,
-        ..Reply::default()
-    })
+    Ok(reply_with(token))
 }
 
 /// Removes the rows of incarnations whose shards were deleted. A disk that was away may still have
@@ -132,10 +129,7 @@ pub(super) fn judge_orphans(
             judged += 1;
         }
     }
-    Ok(Reply {
-        number: judged,
-        ..Reply::default()
-    })
+    Ok(reply_with(judged))
 }
 
 /// Whether the session that wrote an incarnation is open, and so may still commit it.

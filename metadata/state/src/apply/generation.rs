@@ -22,7 +22,9 @@ use cairn_wire::metadata::{
     BumpGeneration, ChangeEvent, ChangeRecord, LiftFreeze, Refusal, ReleaseRestore, Reply, Role,
 };
 
-use super::{Context, Stop, Transaction, changes, checks, cluster, malformed, refuse, rollbacks};
+use super::{
+    Context, Stop, Transaction, changes, checks, cluster, malformed, refuse, reply_with, rollbacks,
+};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
 use crate::keyspace::node::NodeKey;
@@ -59,10 +61,7 @@ pub(super) fn bump(
         txn.number_by(&cluster)?;
         log(txn, context, generation)
     })?;
-    Ok(Reply {
-        number: u64::from(generation),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(generation)))
 }
 
 /// The new number of the site. Row versions of the abandoned history have the old one, so that none of them is assigned
@@ -196,10 +195,7 @@ pub(super) fn release(
         ..ChangeRecord::default()
     };
     changes::log_administration(txn, context, None, record, command.origin.as_ref())?;
-    Ok(Reply {
-        number: 1,
-        ..Reply::default()
-    })
+    Ok(reply_with(1))
 }
 
 /// The ids of all disks that are not lost.

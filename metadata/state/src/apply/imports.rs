@@ -15,8 +15,7 @@ pub(super) const PERIODS_MAX: usize = 16;
 /// Returns the time that clients see, or 0 if there is none. Clocks differ, but no version was written after its commit. Builds
 /// without imports store no such time.
 fn original_ms(context: &Context, original_ms: u64) -> u64 {
-    let cluster = context.cluster.as_ref();
-    if cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_IMPORTS)) {
+    if context.has_level(LEVEL_OF_IMPORTS) {
         original_ms.min(context.now_ms)
     } else {
         0
@@ -41,8 +40,7 @@ pub(super) fn record_source(context: &Context, attributes: &mut Attributes) {
 
 /// Drops the fields that voters of older builds do not know.
 pub(crate) fn drop_later_fields(context: &Context, attributes: &mut Attributes) {
-    let cluster = context.cluster.as_ref();
-    if !cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SOURCE_TIMES)) {
+    if !context.has_level(LEVEL_OF_SOURCE_TIMES) {
         (attributes.source_ms, attributes.recovered) = (0, false);
     }
 }

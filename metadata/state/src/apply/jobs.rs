@@ -11,7 +11,7 @@ use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::{Job, JobPage, JobState, Refusal, Reply, SteerJob, StepJob, SubmitJob};
 
-use super::{ApplyError, Context, Stop, Transaction, malformed, refuse};
+use super::{ApplyError, Context, Stop, Transaction, malformed, refuse, reply_with};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::job::{JobKey, JobPageKey, JobPageRow};
 use crate::keyspace::session::SessionKey;
@@ -157,10 +157,9 @@ pub(super) fn step(
     job.session = if holds { context.session } else { 0 };
     job.changed_ms = context.now_ms;
     txn.put(&key, &job);
-    Ok(Reply {
-        number: u64::from(holds) + u64::from(holds && is_interrupted),
-        ..Reply::default()
-    })
+    Ok(reply_with(
+        u64::from(holds) + u64::from(holds && is_interrupted),
+    ))
 }
 
 fn page_of(series: u32, number: u32) -> Result<(u8, u32), Stop> {

@@ -22,7 +22,7 @@ use cairn_wire::metadata::{MissingShard, MissingShards, RecordMissing, Refusal, 
 use cairn_wire::pools::PoolCoding;
 
 use super::chunks::chunk_id;
-use super::{Context, Stop, Transaction, malformed, refuse, repairs, shard_locations};
+use super::{Context, Stop, Transaction, malformed, refuse, repairs, reply_with, shard_locations};
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::cluster::ClusterRow;
 use crate::keyspace::partition::{PartitionKey, PartitionRow};
@@ -46,10 +46,7 @@ pub(super) fn record(
     for chunk in &command.chunks {
         recorded += u64::from(record_one(txn, cluster, chunk)?);
     }
-    Ok(Reply {
-        number: recorded,
-        ..Reply::default()
-    })
+    Ok(reply_with(recorded))
 }
 
 /// Records the missing shards of one chunk. Returns false if the chunk's incarnation or its

@@ -13,7 +13,7 @@ use cairn_store::prefix_end;
 use cairn_wire::metadata::{Bucket, Refusal, Reply, Versioning};
 use cairn_wire::rules::quota_use;
 
-use super::{Context, Stop, Transaction, versions};
+use super::{Context, Stop, Transaction, reply_with, versions};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -176,8 +176,5 @@ pub(super) fn count(txn: &mut Transaction<'_>, context: &Context) -> Result<Repl
         ..cluster.clone()
     };
     txn.put(&ClusterKey, &row);
-    Ok(Reply {
-        number,
-        ..Reply::default()
-    })
+    Ok(reply_with(number))
 }

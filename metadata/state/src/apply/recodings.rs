@@ -20,7 +20,7 @@ use super::chunk_classes::{self, SharedChunk, coding_of};
 use super::chunks::{self, chunk_id};
 use super::{
     Context, Stop, Transaction, changes, class_assignment, cluster, malformed, manifests, refuse,
-    repairs, versions,
+    repairs, reply_with, versions,
 };
 use crate::keyspace::Present;
 use crate::keyspace::bucket::BucketKey;
@@ -214,10 +214,7 @@ pub(super) fn recode(
         shared.note(cluster, &mut new);
     }
     replace(txn, id, &old, new)?;
-    Ok(Reply {
-        number: 1,
-        ..Reply::default()
-    })
+    Ok(reply_with(1))
 }
 
 /// Gives chunks the incarnations that a gateway has written because their coding is given up.
@@ -249,10 +246,9 @@ pub(super) fn compress(
     let Some(item) = command.chunk.filter(|_| !command.frame_ends.is_empty()) else {
         return malformed("no chunk, or no frames");
     };
-    Ok(Reply {
-        number: rewrite(txn, context, &pools, &item, Some(command.frame_ends))?.into(),
-        ..Reply::default()
-    })
+    Ok(reply_with(
+        rewrite(txn, context, &pools, &item, Some(command.frame_ends))?.into(),
+    ))
 }
 
 /// Gives a damaged chunk the incarnation that a gateway has written from a copy in another store. Unlike an upload it adds
@@ -267,10 +263,9 @@ pub(super) fn heal(
     let Some(item) = command.chunk else {
         return malformed("no chunk");
     };
-    Ok(Reply {
-        number: rewrite(txn, context, &pools, &item, Some(Vec::new()))?.into(),
-        ..Reply::default()
-    })
+    Ok(reply_with(
+        rewrite(txn, context, &pools, &item, Some(Vec::new()))?.into(),
+    ))
 }
 
 /// Makes an incarnation the current one, or condemns it if it is no longer wanted. Without `frame_ends` it has the same

@@ -18,7 +18,8 @@ use cairn_wire::metadata::{
 use prost::Message as _;
 
 use super::{
-    Context, Stop, Transaction, buckets, changes, malformed, refuse, settings, stamps, targets,
+    Context, Stop, Transaction, buckets, changes, malformed, refuse, reply_with, settings, stamps,
+    targets,
 };
 use crate::keyspace::replication::{DestinationKey, FailedKey, ReplicaKey};
 use crate::keyspace::usage::BucketUsageKey;
@@ -348,8 +349,5 @@ pub(super) fn forget(
     } else {
         txn.delete(&key);
     }
-    Ok(Reply {
-        number: u64::from(more),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(more)))
 }

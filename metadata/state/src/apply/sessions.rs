@@ -16,6 +16,7 @@ use cairn_wire::metadata::{BeginSession, EndSession, Refusal, Reply};
 
 use super::{
     ApplyError, Context, Stop, Transaction, generation, malformed, manifests, pins, refuse,
+    reply_with,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::ClusterRow;
@@ -123,10 +124,7 @@ pub(super) fn end(
     } else {
         txn.delete(&key);
     }
-    Ok(Reply {
-        number: u64::from(more),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(more)))
 }
 
 /// Releases the manifests that the session has staged and that no object or part uses. Returns

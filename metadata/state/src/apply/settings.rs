@@ -18,8 +18,7 @@ use crate::sites::hooks::{self, BucketEvent};
 /// Whether the cluster has reached the level of settings. Below it, the commands have the outcome
 /// that builds without settings give them.
 pub(super) fn exist(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_BUCKET_SETTINGS))
+    context.has_level(LEVEL_OF_BUCKET_SETTINGS)
 }
 
 /// Stores a setting and replaces an earlier one of the same kind.

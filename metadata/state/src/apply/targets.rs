@@ -16,8 +16,7 @@ use crate::sites::hooks::{self, AccountEvent};
 
 /// Whether the cluster has reached the level of replication.
 pub(super) fn exist(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_REPLICATION))
+    context.has_level(LEVEL_OF_REPLICATION)
 }
 
 /// The store that replicates with the access key of a change, as versions and change records name it.

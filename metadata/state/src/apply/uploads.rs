@@ -18,7 +18,7 @@ use cairn_wire::metadata::{
 
 use super::{
     Context, Stop, Transaction, buckets, conditions, imports, malformed, manifests, objects,
-    open_uploads, recodings, refuse,
+    open_uploads, recodings, refuse, reply_with,
 };
 use crate::keyspace::manifest::{PageKey, PagePart, PageRow};
 use crate::keyspace::object::ObjectRow;
@@ -166,10 +166,7 @@ pub(super) fn put_part(
     txn.put(&key, &part);
     upload.revision += 1;
     txn.put(&upload_key, &upload);
-    Ok(Reply {
-        number: upload.revision,
-        ..Reply::default()
-    })
+    Ok(reply_with(upload.revision))
 }
 
 /// Creates the object from the chosen parts, if the upload has not changed since the gateway read
@@ -403,8 +400,5 @@ pub(super) fn abort(txn: &mut Transaction<'_>, command: &AbortUpload) -> Result<
     } else {
         txn.delete(&dead);
     }
-    Ok(Reply {
-        number: u64::from(more),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(more)))
 }

@@ -6,7 +6,7 @@ use cairn_wire::metadata::{
     ChangeEvent, ChangeRecord, Origin, PutUser, Refusal, RemoveUser, Reply, User,
 };
 
-use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
+use super::{Context, Stop, Transaction, changes, malformed, refuse, reply_with, stamps};
 use crate::keyspace::deletion::{self, AccountNumberKey, AccountNumberRow};
 use crate::keyspace::user::{AccountKey, AccountRow, UserKey};
 use crate::sites::hooks::{self, AccountEvent};
@@ -73,10 +73,7 @@ pub(super) fn put(
         hooks::log_key(txn, context, (&id, is_root), access_key, origin)?;
     }
     log(txn, context, (stamp, event, id), origin)?;
-    Ok(Reply {
-        number: domain,
-        ..Reply::default()
-    })
+    Ok(reply_with(domain))
 }
 
 /// Removes the access key that the root user of an account has had, if it gets another one. Returns the removed one.

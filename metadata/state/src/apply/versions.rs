@@ -37,8 +37,7 @@ use crate::sites::hooks::{self, Intent, VersionEvent};
 /// Whether the cluster has reached the level of versions. Below it, the commands have the outcome
 /// that builds without versions give them.
 pub(super) fn exist(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_VERSIONS))
+    context.has_level(LEVEL_OF_VERSIONS)
 }
 
 /// Enables or suspends versioning.

@@ -20,7 +20,8 @@ use crate::apply::ApplyError;
 use crate::query::{QueryError, Rows, versions};
 use crate::sites::hooks;
 
-pub(super) fn stamp_of(version: &[u8]) -> Stamp {
+/// The stamp in the id of a version. One from before feature level 8 gives the default stamp.
+pub(crate) fn stamp_of(version: &[u8]) -> Stamp {
     RowVersion::from_bytes(version)
         .and_then(RowVersion::timed)
         .unwrap_or_default()

@@ -12,20 +12,19 @@ use cairn_wire::metadata::{
 };
 use prost::Message as _;
 
-use super::conflicts::stamp_of;
 use super::encoding::{stamp, vector, vector_bytes};
 use super::{restrictions, version_row};
 use crate::apply::{Context, Stop, Transaction, malformed, stamps};
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::site::SharedBucketKey;
+use crate::query::bucket_snapshots::stamp_of;
 
 /// The number of the permission that includes all others, as in `cairn_service::acls`.
 const FULL_CONTROL: u32 = 1;
 
 /// Whether the cluster has reached the level at which versions keep histories and defeats, and deleted buckets are private.
 pub(super) fn is_guarded(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_ROUNDS))
+    context.has_level(LEVEL_OF_ROUNDS)
 }
 
 /// Checks the histories and the defeat of a received version, or drops them while voters of older builds would.

@@ -42,8 +42,7 @@ impl BucketSnapshotName {
 
 /// Whether the cluster has reached the level of snapshots.
 pub(super) fn exist(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_BUCKET_SNAPSHOTS))
+    context.has_level(LEVEL_OF_BUCKET_SNAPSHOTS)
 }
 
 /// The vector for a new snapshot. The command is refused with the name of a peer of an older release, which would stop

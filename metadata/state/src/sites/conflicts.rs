@@ -1,7 +1,6 @@
 //! Lists the versions that another one has replaced without knowing them.
 
 use bytes::Bytes;
-use cairn_model::RowVersion;
 use cairn_sites::{Stamp, Written};
 use cairn_wire::metadata::Bucket;
 
@@ -10,6 +9,7 @@ use crate::apply::{Context, Stop, Transaction, versions};
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::site::{ConflictKey, ConflictRow, ProgressKey, SharedBucketKey};
 use crate::keyspace::{KeyKind as _, rows_of_key};
+use crate::query::bucket_snapshots::stamp_of;
 
 /// The newest conflicts of a key that a new one is compared with. Each site has at most one that is not superseded.
 const COMPARED: usize = cairn_model::limits::SITE_PEERS_MAX + 1;
@@ -37,13 +37,6 @@ pub(crate) fn knowledge(
         &merged,
         current,
     ))))
-}
-
-/// The stamp in the id of a version.
-pub(crate) fn stamp_of(version: &[u8]) -> Stamp {
-    RowVersion::from_bytes(version)
-        .map(timed)
-        .unwrap_or_default()
 }
 
 fn written_with(stamp: Stamp, knew: Option<&Bytes>) -> Result<Written, Stop> {

@@ -30,8 +30,7 @@ use crate::keyspace::user::{AccountKey, RecordKey, UserKey};
 
 /// Whether the cluster has reached the level at which it can join with data, return and leave.
 pub(super) fn exists(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_UNITED_STORES))
+    context.has_level(LEVEL_OF_UNITED_STORES)
 }
 
 /// Returns the data of a command as far as the feature level knows it.

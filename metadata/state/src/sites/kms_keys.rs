@@ -57,8 +57,7 @@ pub(crate) fn on_encryption_key(
 }
 
 fn tracks_uses(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.is_site && cluster.has_level(LEVEL_OF_ROUNDS))
+    context.is_site() && context.has_level(LEVEL_OF_ROUNDS)
 }
 
 /// The key of a version, if that key can be deleted.

@@ -13,7 +13,8 @@ use cairn_wire::metadata::{Origin, Refusal, Reply, SiteProgress};
 use super::bucket_snapshots::progress_of_bucket;
 use super::{encoding, members, progress};
 use crate::apply::{
-    Context, Stop, Transaction, bucket_snapshots, buckets, generation, replication, stamps,
+    Context, Stop, Transaction, bucket_snapshots, buckets, generation, replication, reply_with,
+    stamps,
 };
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
@@ -141,10 +142,7 @@ pub(super) fn delete_next(txn: &mut Transaction<'_>) -> Result<Reply, Stop> {
     let has_more = !from.is_empty();
     cluster.site_rows_from = from.into();
     txn.put(&ClusterKey, &cluster);
-    Ok(Reply {
-        number: u64::from(has_more),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(has_more)))
 }
 
 /// Deletes some rows if the cursor is in this kind. After the last one, it moves the cursor to `then`.

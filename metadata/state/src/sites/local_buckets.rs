@@ -15,7 +15,8 @@ use cairn_wire::metadata::{
 use super::progress::{older_peer, require_level_of_peers};
 use super::{Source, accounts, buckets, encoding, joining, names, sums, tombstones, versions};
 use crate::apply::{
-    self, Context, Stop, Transaction, bucket_snapshots, changes, malformed, refuse, stamps,
+    self, Context, Stop, Transaction, bucket_snapshots, changes, malformed, refuse, reply_with,
+    stamps,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
@@ -29,8 +30,7 @@ const STAMPED_PER_ENTRY: usize = 128;
 
 /// Whether the cluster has reached the level of local buckets, and of shared ones without versioning.
 pub(crate) fn exist(context: &Context) -> bool {
-    let cluster = context.cluster.as_ref();
-    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_BUCKET_SHARING))
+    context.has_level(LEVEL_OF_BUCKET_SHARING)
 }
 
 fn stored_progress(txn: &Transaction<'_>) -> Result<SiteProgress, Stop> {
@@ -359,10 +359,7 @@ pub(super) fn stamp_next(txn: &mut Transaction<'_>, context: &Context) -> Result
         }
     }
     txn.put(&ProgressKey, &progress);
-    Ok(Reply {
-        number: u64::from(!progress.sharings.is_empty()),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(!progress.sharings.is_empty())))
 }
 
 fn stamp(

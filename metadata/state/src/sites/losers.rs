@@ -14,7 +14,7 @@ use cairn_model::{RowVersion, limits};
 use cairn_sites::Defeat;
 use cairn_wire::metadata::{Bucket, ChangeEvent, ChangeRecord, ConflictPolicy, Versioning};
 
-use super::conflicts::{self, stamp_of, written};
+use super::conflicts::{self, written};
 use super::encoding::timed;
 use super::{access, null_versions, sums, version_row};
 use crate::apply::deletions::{self, Cause};
@@ -24,6 +24,7 @@ use crate::keyspace::object::ObjectRow;
 use crate::keyspace::site::{ConflictKey, ConflictRow, ProgressKey};
 use crate::keyspace::version::VersionKey;
 use crate::keyspace::{KeyKind as _, rows_of_key};
+use crate::query::bucket_snapshots::stamp_of;
 
 /// The newest conflicts or versions of a key that one command reads. Each site adds at most one loser at a time.
 const READ_MAX: usize = 2 * (limits::SITE_PEERS_MAX + 1);

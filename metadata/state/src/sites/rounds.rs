@@ -18,7 +18,7 @@ use self::queue::Queue;
 use super::encoding::vector;
 use super::{holds, owed, progress};
 use crate::apply::manifests::{self, References};
-use crate::apply::{Context, Stop, Transaction, malformed, refuse};
+use crate::apply::{Context, Stop, Transaction, malformed, refuse, reply_with};
 use crate::keyspace::round::InboxKey;
 use crate::keyspace::site::{ProgressKey, SharedBucketKey};
 use crate::keyspace::user::AccountKey;
@@ -67,10 +67,7 @@ fn advance(
     } else {
         queue.drop_rows(txn)?
     };
-    Ok(Reply {
-        number: u64::from(work == Work::Remains),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(work == Work::Remains)))
 }
 
 fn seal(txn: &mut Transaction<'_>, queue: &mut Queue) -> Result<(), Stop> {

@@ -12,7 +12,7 @@ use cairn_store::prefix_end;
 use cairn_wire::metadata::{Reply, SiteProgress};
 
 use super::{encoding, version_row};
-use crate::apply::{ApplyError, Context, Stop, Transaction, malformed, versions};
+use crate::apply::{ApplyError, Context, Stop, Transaction, malformed, reply_with, versions};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
 use crate::keyspace::object::{ObjectKey, ObjectRow};
@@ -140,10 +140,7 @@ pub(crate) fn add_next(txn: &mut Transaction<'_>) -> Result<Reply, Stop> {
             },
         );
     }
-    Ok(Reply {
-        number: u64::from(last.is_some()),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(last.is_some())))
 }
 
 /// The next versions of one bucket or of all. A version can move between the newest and the older ones at any time, so both

@@ -10,7 +10,7 @@ use cairn_wire::metadata::{PurgeTombstones, Reply, SharedRow};
 
 use super::encoding::{stamp, timed, vector};
 use super::{bucket_snapshots, buckets, members, names, progress, version_row, versions};
-use crate::apply::{Context, Stop, Transaction, stamps};
+use crate::apply::{Context, Stop, Transaction, reply_with, stamps};
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket_snapshot::BucketSnapshotTombstoneKey;
 use crate::keyspace::site::{
@@ -110,10 +110,7 @@ pub(crate) fn purge(
     if !rows.is_empty() {
         progress::store(txn, &exchange)?;
     }
-    Ok(Reply {
-        number: u64::from(rows.len() == most),
-        ..Reply::default()
-    })
+    Ok(reply_with(u64::from(rows.len() == most)))
 }
 
 /// The stamps by which a returning site decides whether the row of a tombstone has ever arrived here.

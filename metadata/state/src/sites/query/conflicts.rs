@@ -16,7 +16,8 @@ use crate::keyspace::object::ObjectRow;
 use crate::keyspace::site::{ConflictKey, ConflictRow, ShadowedKey, SharedBucketKey};
 use crate::keyspace::{KeyKind as _, rows_of_key, rows_of_keys_with};
 use crate::query::QueryError;
-use crate::sites::conflicts::{stamp_of, written};
+use crate::query::bucket_snapshots::stamp_of;
+use crate::sites::conflicts::written;
 use crate::sites::{losers, version_row};
 
 /// The rows that one answer reads.

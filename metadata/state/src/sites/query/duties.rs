@@ -14,9 +14,9 @@ use crate::apply::{ApplyError, Stop, Transaction};
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::site::{ProgressKey, ShadowedKey, SharedBucketKey};
+use crate::query::bucket_snapshots::stamp_of;
 use crate::query::{QueryError, Rows};
 use crate::sites::bucket_snapshots::progress_of_bucket;
-use crate::sites::conflicts::stamp_of;
 
 /// Leaves out the due versions that another site takes care of, or that open conflicts need.
 pub(crate) fn filter_due(
