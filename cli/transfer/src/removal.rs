@@ -140,7 +140,7 @@ impl TransferRun<'_> {
 
     /// Returns the number of listed objects, including the excluded ones.
     pub(crate) fn delete_listed(&self, folder: &ObjectName, filter: &NameFilter) -> Result<u64> {
-        self.each_listed(folder, filter, |names| {
+        self.store.each_listed(folder, filter, |names| {
             let targets = names
                 .iter()
                 .map(|name| DeletionTarget::current(folder.joined(name)));
