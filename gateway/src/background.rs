@@ -48,20 +48,21 @@ impl Gateway {
     fn background_tasks(&self) -> Vec<BackgroundTask<'_>> {
         let (inner, registry) = (&self.inner, self.registry());
         let (service, board) = (&inner.service, &inner.service.tasks);
+        let admin = &inner.admin;
         vec![
-            BackgroundTask::new(Start::AfterRelease, inner.notifications.keep(service))
-                .stopped_by(inner.notifications.stop()),
+            BackgroundTask::new(Start::AfterRelease, admin.notifications.keep(service))
+                .stopped_by(admin.notifications.stop()),
             BackgroundTask::new(
                 Start::AfterRelease,
-                inner.replicator.keep(Arc::clone(&inner.loopback), registry),
+                admin.replicator.keep(Arc::clone(&inner.loopback), registry),
             )
-            .stopped_by(inner.replicator.stop()),
+            .stopped_by(admin.replicator.stop()),
             BackgroundTask::new(Start::AfterRelease, inner.exchange.keep(registry))
                 .stopped_by(inner.exchange.stop()),
-            BackgroundTask::new(Start::AfterRelease, inner.import.watch_blocked(service)),
+            BackgroundTask::new(Start::AfterRelease, admin.import.watch_blocked(service)),
             BackgroundTask::new(
                 Start::AfterRelease,
-                inner.admin.backups.keep(&inner.jobs, registry),
+                admin.backups.keep(&inner.jobs, registry),
             ),
             BackgroundTask::new(Start::AtOnce, self.keep_jobs()).stopped_by(inner.jobs.stop()),
             BackgroundTask::new(Start::AtOnce, inner.access_logs.keep(service))

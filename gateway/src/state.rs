@@ -5,12 +5,10 @@ use std::sync::{Arc, OnceLock};
 
 use cairn_admin::{AdminState, Console};
 use cairn_exchange::Exchange;
-use cairn_import::Import;
-use cairn_jobs::{Jobs, Notifications};
+use cairn_jobs::Jobs;
 use cairn_model::NodeId;
 use cairn_remote::Vault;
-use cairn_remote::identity_providers::Issuers;
-use cairn_replication::{Loopback, Replicator};
+use cairn_replication::Loopback;
 use cairn_requests::Authenticator;
 use cairn_rpc::trace::Recorder;
 use cairn_s3::Hosts;
@@ -34,7 +32,7 @@ pub(crate) struct AppState {
     pub(crate) sites: Sites,
     /// Finds the users of requests.
     pub(crate) authenticator: Arc<Authenticator>,
-    /// What the JSON API, `mc admin` and the console use of this state.
+    /// The features on top of the object service, which the JSON API, `mc admin` and the console control.
     pub(crate) admin: Arc<AdminState>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) ids: RequestIds,
@@ -43,15 +41,9 @@ pub(crate) struct AppState {
     pub(crate) grpc: cairn_grpc::Server,
     /// The long-running work.
     pub(crate) jobs: Arc<Jobs>,
-    /// The keys of identity providers.
-    pub(crate) issuers: Arc<Issuers>,
     /// The identity providers that cannot be read.
     pub(crate) provider_faults: Arc<CheckedFaults>,
     pub(crate) metrics: Metrics,
-    /// The targets of notifications.
-    pub(crate) notifications: Arc<Notifications>,
-    /// The replication of buckets.
-    pub(crate) replicator: Arc<Replicator>,
     /// The S3 API of this gateway, through which replication writes to buckets of the same cluster.
     pub(crate) loopback: Arc<dyn Loopback>,
     /// The exchange with other sites.
@@ -62,8 +54,6 @@ pub(crate) struct AppState {
     pub(crate) access_logs: AccessLogs,
     /// The connection to Vault, if there is one.
     pub(crate) vault: Option<Arc<Vault>>,
-    /// The stores from which buckets are being imported.
-    pub(crate) import: Arc<Import>,
     /// The audit log, if there is one.
     pub(crate) audit: OnceLock<Audit>,
     /// The recorder of traces, if the process sends any.
@@ -86,7 +76,7 @@ impl AppState {
         board.watch(&self.service.identities.ldap_health);
         board.watch(&self.service.path);
         board.watch(&self.provider_faults);
-        board.watch(&self.import.faults);
+        board.watch(&self.admin.import.faults);
         self.service.health.get_or_init(|| board);
     }
 }

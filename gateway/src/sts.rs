@@ -205,7 +205,7 @@ async fn assume_role_with_web_identity(call: &Call) -> Result<Output, QueryError
     let service = &gateway.service;
     let session = service.identities.assume_role_with_web_identity(
         &call.origin,
-        gateway.issuers.as_ref(),
+        gateway.admin.issuers.as_ref(),
         input,
     );
     let session = session.await?;
@@ -227,7 +227,10 @@ async fn sign_in_with_web_identity(
     call: &Call,
     input: AssumeRoleWithWebIdentity,
 ) -> Result<Output, QueryError> {
-    let (identities, issuers) = (&call.gateway.service.identities, &call.gateway.issuers);
+    let (identities, issuers) = (
+        &call.gateway.service.identities,
+        &call.gateway.admin.issuers,
+    );
     let signed_in = identities.sign_in_with_web_identity(issuers.as_ref(), input);
     let (person, session) = signed_in.await?;
     let audience = person.claims.iter().find(|claim| claim.name == "aud");

@@ -47,7 +47,7 @@ impl Context for InProcess {
 impl Gateway {
     /// Lets imports read from a volume of MinIO. It must come before [`Gateway::keep`].
     pub fn connect_volume(&self, volume: Arc<dyn LocalStore>) {
-        self.inner.import.connect_volume(volume);
+        self.inner.admin.import.connect_volume(volume);
     }
 
     /// Replaces the omissions of a part of the takeover.
@@ -92,6 +92,7 @@ impl Gateway {
             conditions: Arc::new(InProcess),
         };
         self.inner
+            .admin
             .import
             .take_over(&self.inner.jobs, &origin, bucket)
             .await

@@ -26,7 +26,7 @@ pub(crate) async fn watch_providers(gateway: &AppState) {
 }
 
 async fn check(gateway: &AppState) -> Result<Vec<Fault>, S3Error> {
-    let (identities, issuers) = (&gateway.service.identities, &gateway.issuers);
+    let (identities, issuers) = (&gateway.service.identities, &gateway.admin.issuers);
     let configured = identities
         .configured_provider()
         .map(|provider| provider.issuer());

@@ -46,7 +46,7 @@ async fn put_replication(call: &Call, document: &[u8]) -> Result<Response, S3Err
     let Setting::Replication(rules) = setting else {
         return Err(S3Error::new(Code::InternalError));
     };
-    let (replicator, own) = (&call.gateway.replicator, &call.gateway.loopback);
+    let (replicator, own) = (&call.gateway.admin.replicator, &call.gateway.loopback);
     replicator.put_rules(own, call.permit()?, rules).await?;
     Ok(response)
 }
@@ -67,7 +67,7 @@ async fn put_notification(call: &Call, document: &[u8]) -> Result<Response, S3Er
     let skips = skips.is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let bucket = access.bucket().name.as_str();
     let request = call.id.map(|id| id.short()).unwrap_or_default();
-    let targets = &call.gateway.notifications;
+    let targets = &call.gateway.admin.notifications;
     let checked = targets.check(service, notification, bucket, &request, skips);
     checked.await?;
     service.put_setting(access, &setting).await?;

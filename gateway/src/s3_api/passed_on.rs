@@ -18,7 +18,7 @@ use crate::call::Call;
 pub(super) async fn read(call: &Call) -> Result<(ObjectInfo, Body), S3Error> {
     let source = call.access()?.settings().import_source.as_ref();
     let source = source.ok_or_else(|| S3Error::new(Code::NoSuchKey))?;
-    let import = &call.gateway.import;
+    let import = &call.gateway.admin.import;
     let read = import.read(call.service(), source, call.key()?, &call.head);
     let (info, body) = read.await?;
     let limits = &call.origin.user.limits;

@@ -49,6 +49,7 @@ fn work(site: &Site) -> JoinHandle<()> {
     tokio::spawn(async move {
         let registry = inner.metrics.registry();
         inner
+            .admin
             .replicator
             .keep(inner.loopback.clone(), registry)
             .await;

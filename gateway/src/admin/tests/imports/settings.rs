@@ -39,6 +39,7 @@ async fn finish(site: &Site, old: &OldBucket) {
 async fn is_blocked(site: &Site) -> bool {
     let gateway = &site.gateway.inner;
     !gateway
+        .admin
         .import
         .blocked(&gateway.service)
         .await
