@@ -1,6 +1,6 @@
 //! Finds the targets that the path of a request to the JSON API names.
 
-use cairn_admin::json_api::ROUTES;
+use cairn_api::routes;
 use cairn_requests::trail::Target;
 use percent_encoding::percent_decode_str;
 
@@ -9,7 +9,7 @@ pub(super) fn targets(path: &str) -> Vec<Target> {
     if !path.starts_with("/v1/") {
         return Vec::new();
     }
-    let matches = ROUTES.iter().filter_map(|route| of_route(route.path, path));
+    let matches = routes::all().filter_map(|route| of_route(route.path, path));
     // As in the router, a literal segment wins against a parameter.
     matches.min_by_key(Vec::len).unwrap_or_default()
 }

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cairn_admin::json_api::{ROUTES, RouteAccess};
 use cairn_admin::minio_admin;
+use cairn_api::route::Access;
+use cairn_api::routes;
 use cairn_s3::{Kind, Op};
 use http::Method;
 
@@ -123,11 +124,7 @@ fn offered() -> BTreeSet<String> {
             .filter(|op| op.is_built())
             .map(|op| op.name().to_owned()),
     );
-    all.extend(
-        ROUTES
-            .iter()
-            .map(|route| format!("{} {}", route.method.to_uppercase(), route.path)),
-    );
+    all.extend(routes::all().map(|route| format!("{} {}", route.method.name(), route.path)));
     all.extend(
         minio_admin::operation_names()
             .iter()
@@ -173,11 +170,9 @@ fn everything_that_a_client_can_call_is_classified() {
         .into_iter()
         .flat_map(|entry| entry.covers.iter().copied());
     let mut classified: BTreeSet<String> = covered.chain(listed).map(str::to_owned).collect();
-    let of_operator = ROUTES
-        .iter()
-        .filter(|route| matches!(route.access, RouteAccess::Operator(_)));
-    classified
-        .extend(of_operator.map(|route| format!("{} {}", route.method.to_uppercase(), route.path)));
+    let of_operator =
+        routes::all().filter(|route| matches!(route.admission.access, Access::Operator(_)));
+    classified.extend(of_operator.map(|route| format!("{} {}", route.method.name(), route.path)));
     let offered = offered();
     let (new, gone): (Vec<_>, Vec<_>) = (
         offered.difference(&classified).collect(),

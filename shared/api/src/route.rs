@@ -340,6 +340,7 @@ impl Message for EmptyObject {
 
 /// A JSON object whose members another specification defines.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct AnyObject(pub Value);
 
 impl Message for AnyObject {
@@ -350,6 +351,7 @@ impl Message for AnyObject {
 
 /// A JSON value that another specification defines.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct AnyValue(pub Value);
 
 impl Message for AnyValue {

@@ -13,6 +13,8 @@ use http::{Response, StatusCode};
 #[derive(Debug)]
 pub(crate) struct ApiError(JsonError);
 
+pub(crate) type ApiResult<T> = Result<T, ApiError>;
+
 impl ApiError {
     pub(crate) fn new(
         status: StatusCode,

@@ -1,7 +1,8 @@
 //! Named administrators: what operator actions allow, and that nothing else leads to them.
 
 use bytes::Bytes;
-use cairn_admin::json_api::{ROUTES, RouteAccess};
+use cairn_api::route::Access;
+use cairn_api::routes;
 use cairn_identity::OperatorAction;
 use http::Method;
 use serde_json::{Value, json};
@@ -93,12 +94,12 @@ async fn each_route_refuses_a_caller_that_has_everything_but_its_action() {
     add_user(&site, "root", "wide", &[EVERYTHING]).await;
     add_user(&site, "alice", "tenant", &[EVERYTHING, FULL]).await;
     add_user(&site, "root", "nearly", &[EVERYTHING, FULL]).await;
-    for route in ROUTES {
-        let RouteAccess::Operator(action) = route.access else {
+    for route in routes::all() {
+        let Access::Operator(action) = route.admission.access else {
             continue;
         };
         put_policy(&site, "nearly", "but", policy("Deny", &[action.name()])).await;
-        let method: Method = route.method.to_uppercase().parse().unwrap();
+        let method: Method = route.method.name().parse().unwrap();
         let target = route.path.replace("{change}", "pause");
         let target = target.replace(['{', '}', '*'], "");
         for name in ["wide", "tenant", "alice", "nearly"] {
@@ -112,11 +113,13 @@ async fn each_route_refuses_a_caller_that_has_everything_but_its_action() {
 
 #[test]
 fn no_route_changes_anything_with_an_action_that_reads() {
-    for route in ROUTES {
+    for route in routes::all() {
         let reads = |action: OperatorAction| action.name().contains(":Read");
         // IAM decides on each of its operations.
-        if route.access.action().is_some_and(reads) && !route.path.ends_with("{operation}") {
-            assert_eq!(route.method, "get", "{}", route.path);
+        if route.admission.access.action().is_some_and(reads)
+            && !route.path.ends_with("{operation}")
+        {
+            assert_eq!(route.method.name(), "GET", "{}", route.path);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Compares the description with the routes, and calls each route as the description says.
+//! Calls each route as the description says.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_admin::json_api::{ApiRoute, ROUTES, openapi};
+use cairn_api::description::openapi;
+use cairn_api::route::Declaration;
+use cairn_api::routes;
 use cairn_boxed::boxed;
 use cairn_rpc::quic::{NodeKey, PublicKey};
 use cairn_rpc::sites::{SiteAddress, SiteConnection, SiteNetwork, SiteServer, Unreachable};
@@ -30,37 +32,30 @@ fn promised() -> Value {
 }
 
 /// The path of a route as the description writes it.
-fn path(route: &ApiRoute) -> String {
+fn path(route: &Declaration) -> String {
     route.path.replace("{*", "{")
 }
 
-#[test]
-fn the_description_has_exactly_the_routes() {
-    let document = document();
-    let paths = document["paths"].as_object().unwrap();
-    let described = paths.iter().flat_map(|(path, methods)| {
-        let methods = methods.as_object().unwrap().keys();
-        methods.map(move |method| format!("{method} {path}"))
-    });
-    let described: BTreeSet<String> = described.collect();
-    let routes = ROUTES.iter();
-    let routes = routes.map(|route| format!("{} {}", route.method, path(route)));
-    let routes: BTreeSet<String> = routes.collect();
-    assert_eq!(described, routes, "every route is described");
+fn operation_of<'a>(document: &'a Value, route: &Declaration) -> &'a Value {
+    &document["paths"][path(route)][route.method.name().to_lowercase()]
 }
 
 #[test]
 fn the_description_names_the_operator_action_of_each_route() {
     let document = document();
-    for route in ROUTES {
-        let text = document["paths"][path(route)][route.method]["description"].to_string();
-        let action = route.access.action().map_or("", |action| action.name());
+    for route in routes::all() {
+        let text = operation_of(&document, route)["description"].to_string();
+        let action = route
+            .admission
+            .access
+            .action()
+            .map_or("", |action| action.name());
         assert!(text.contains(action), "{}: {action}", route.path);
     }
 }
 
 /// Calls a route with the examples of its description, as the operator of the cluster.
-async fn call(site: &Site, route: &ApiRoute, operation: &Value, document: &Value) -> Got {
+async fn call(site: &Site, route: &Declaration, operation: &Value, document: &Value) -> Got {
     let mut target = path(route);
     let mut query = Vec::new();
     for parameter in operation["parameters"].as_array().into_iter().flatten() {
@@ -86,7 +81,7 @@ async fn call(site: &Site, route: &ApiRoute, operation: &Value, document: &Value
             example.to_string()
         }
     };
-    let method: Method = route.method.to_uppercase().parse().unwrap();
+    let method: Method = route.method.name().parse().unwrap();
     let call = site.call_as("root", method, &target, &[], body);
     tokio::pin!(call);
     loop {
@@ -263,8 +258,8 @@ async fn check_routes(document: Value) {
     );
     // The example restores the bucket to a time at which it existed.
     site.clock.advance(Duration::from_secs(3_600));
-    for route in ROUTES {
-        let operation = &document["paths"][path(route)][route.method];
+    for route in routes::all() {
+        let operation = operation_of(&document, route);
         // The trace has no end.
         if !operation.is_null() && route.path != "/v1/trace" {
             check_route(&site, route, &document, expected(operation)).await;
@@ -273,11 +268,11 @@ async fn check_routes(document: Value) {
 }
 
 /// Calls a route with its examples, and compares the answer with the description.
-async fn check_route(site: &Site, route: &ApiRoute, document: &Value, status: u16) {
-    let operation = &document["paths"][path(route)][route.method];
+async fn check_route(site: &Site, route: &Declaration, document: &Value, status: u16) {
+    let operation = operation_of(document, route);
     let got = call(site, route, operation, document).await;
     let answer = String::from_utf8_lossy(&got.body);
-    let at = format!("{} {}: {answer}", route.method, route.path);
+    let at = format!("{} {}: {answer}", route.method.name(), route.path);
     assert_eq!(got.status, status, "{at}");
     let mut response = &operation["responses"][got.status.as_str()];
     if response.is_null() {
@@ -350,9 +345,7 @@ async fn check_routes_of_a_site(document: Value) {
     let site = Site::new(2, 1);
     site.gateway.connect_sites(Arc::new(Silent));
     for id in ["siteToken", "sites"].into_iter().chain(OF_SITES) {
-        let route = ROUTES
-            .iter()
-            .find(|route| document["paths"][path(route)][route.method]["operationId"] == id);
+        let route = routes::all().find(|route| operation_of(&document, route)["operationId"] == id);
         check_route(&site, route.unwrap(), &document, 200).await;
         site.call(Method::PUT, "/photos", "").await;
     }

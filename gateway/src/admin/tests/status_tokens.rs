@@ -1,7 +1,8 @@
 //! Bearer tokens that only read the state of the cluster.
 
 use bytes::Bytes;
-use cairn_admin::json_api::{ROUTES, RouteAccess};
+use cairn_api::route::Access;
+use cairn_api::routes;
 use cairn_identity::OperatorAction::{ReadCluster, ReadUsage};
 use http::{Method, Request};
 use serde_json::{Value, json};
@@ -30,21 +31,23 @@ async fn call(site: &Site, token: &str, method: &str, target: &str) -> Got {
 async fn a_status_token_of_root_opens_the_reading_routes_and_no_others() {
     let site = Site::new(2, 1).with_bucket().await;
     let token = token(&site, "root", "status").await;
-    for route in ROUTES
-        .iter()
-        .filter(|route| route.access != RouteAccess::Public)
-    {
+    for route in routes::all().filter(|route| route.admission.access != Access::Public) {
         let target = route
             .path
             .replace("{account}", "alice")
             .replace(['{', '*', '}'], "");
-        let method = route.method.to_uppercase();
-        let got = call(&site, &token, &method, &target).await;
-        if method == "GET" && matches!(route.access.action(), Some(ReadCluster | ReadUsage)) {
+        let method = route.method.name();
+        let got = call(&site, &token, method, &target).await;
+        if method == "GET"
+            && matches!(
+                route.admission.access.action(),
+                Some(ReadCluster | ReadUsage)
+            )
+        {
             let signed = site.call_as("root", Method::GET, &target, &[], "").await;
             assert_eq!(got.status, signed.status, "{target}: {}", got.text());
         } else {
-            let forged = call(&site, "Bearer forged", &method, &target).await;
+            let forged = call(&site, "Bearer forged", method, &target).await;
             let is_refused = got.text().contains("lacks the scope") || got.body == forged.body;
             assert!(
                 got.status.is_client_error() && is_refused,
