@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::{Extension, Path};
 use bytes::Bytes;
 use cairn_api::archives::ArchiveSelection;
+use cairn_api::routes;
 use cairn_model::DomainId;
 use cairn_model::limits::{ARCHIVE_KEYS_LEN_MAX, ARCHIVE_OBJECTS_MAX};
 use cairn_requests::Caller;
@@ -14,19 +14,14 @@ use cairn_requests::json::{self, JsonError};
 use cairn_s3::sigv4::Credentials;
 use cairn_s3::{BucketName, Code, S3Error};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use http::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
-use http::{Request, Response, StatusCode};
+use http::StatusCode;
+use http::header::{HeaderMap, HeaderName};
 use tokio::sync::mpsc;
-use utoipa::OpenApi;
 
-use super::signed_document;
-use crate::OwnGateway;
-use crate::api_error::ApiError;
+use super::call::{Call, signed_body};
+use super::handler::{RawResponse, raw_response};
+use crate::api_error::{ApiError, ApiResult};
 use crate::archive::{self, Archive, MissingObject, Objects, Part, Reader};
-
-#[derive(OpenApi)]
-#[openapi(paths(download))]
-pub(super) struct Description;
 
 /// The headers that also apply to the request for each object. Policies can have conditions on the first two.
 const PASSED_ON: [&str; 4] = [
@@ -39,34 +34,24 @@ const PASSED_ON: [&str; 4] = [
 const ENTRY_BYTES: usize = 400;
 const NAME_COPIES: usize = 3;
 
-/// Downloads up to 10,000 objects as a ZIP archive
-///
-/// Each object needs `s3:GetObject`, and a prefix also needs `s3:ListBucket`. If an object cannot be read after the response
-/// has begun, the response is aborted.
-#[utoipa::path(
-    post, path = "/v1/buckets/{bucket}/archive", operation_id = "archive", tag = "usage",
-    request_body(content = ArchiveSelection, example = json!({"prefix": "2026/"})),
-    responses((status = 200, content_type = "application/zip", body = String))
-)]
-pub(crate) async fn download(
-    Extension(gateway): Extension<OwnGateway>,
-    Path(bucket): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (parts, body) = request.into_parts();
-    let caller = Caller::admit(&gateway.state.authenticator, parts, None).await?;
-    let credentials = credentials(&caller)?;
+pub(super) async fn download(call: Call<routes::Archive>, body: Body) -> RawResponse {
+    // A presigned URL leaves the body unsigned, but is refused for a reason of its own.
+    let credentials = credentials(&call.caller)?;
     let (selected, missing) =
-        select(&signed_document(&caller, body, ARCHIVE_KEYS_LEN_MAX as u64).await?)?;
+        select(&signed_body(&call.caller, body, ARCHIVE_KEYS_LEN_MAX as u64).await?)?;
     let reader = Reader {
-        gateway,
+        gateway: call
+            .own_gateway
+            .ok_or_else(|| S3Error::new(Code::InternalError))?,
         credentials,
-        client: caller.head.client,
-        bucket: BucketName::parse_readable(&bucket)?.as_str().to_owned(),
-        headers: passed_on(caller.head.headers()),
+        client: call.caller.head.client,
+        bucket: BucketName::parse_readable(&call.route.bucket)?
+            .as_str()
+            .to_owned(),
+        headers: passed_on(call.caller.head.headers()),
         missing,
     };
-    let (objects, account) = (Objects::new(reader, selected), caller.origin.user.domain);
+    let (objects, account) = (Objects::new(reader, selected), call.origin.user.domain);
     let (sender, mut receiver) = mpsc::channel(1);
     // The task holds the account's memory reservation for as long as the client reads.
     tokio::spawn(async move {
@@ -79,11 +64,8 @@ pub(crate) async fn download(
         }
     });
     let pieces = stream::poll_fn(move |context| receiver.poll_recv(context));
-    let mut response = Response::new(archive::body(pieces).await?);
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static("application/zip"));
-    Ok(response)
+    let body = archive::body(pieces).await?;
+    Ok(raw_response("application/zip", body))
 }
 
 /// Returns the credentials for the requests to S3. A presigned URL is refused, because a new signature would evade the
@@ -114,7 +96,7 @@ fn passed_on(headers: &HeaderMap) -> HeaderMap {
     PASSED_ON.into_iter().filter_map(copy).collect()
 }
 
-fn select(document: &[u8]) -> Result<(VecDeque<Part>, MissingObject), ApiError> {
+fn select(document: &[u8]) -> ApiResult<(VecDeque<Part>, MissingObject)> {
     let selection: ArchiveSelection =
         json::read(document, "a selection").map_err(ApiError::invalid)?;
     match (selection.keys, selection.prefix) {

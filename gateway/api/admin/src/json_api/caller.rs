@@ -1,32 +1,22 @@
 //! `/v1/caller` and `/v1/permissions`: the identity of the caller, and what it may do.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::State;
 use cairn_api::caller::{
     Caller, PermissionQuestion, Permissions, Person, UsableBucket, UsableBuckets,
 };
+use cairn_api::routes;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_model::limits::LIST_BUCKETS_MAX;
 use cairn_policy::Resource;
-use cairn_requests::{json, trail};
 use cairn_s3::encryption::RequestedEncryption;
 use cairn_s3::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::access::{BucketRequest, Entry, Writing};
 use cairn_service::buckets::ListBuckets;
 use cairn_service::{BucketAccess, Service};
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
 
-use super::{DOCUMENT_LEN_MAX, admit_if, reply};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
-
-#[derive(OpenApi)]
-#[openapi(paths(show, buckets, permissions))]
-pub(super) struct Description;
+use super::call::Call;
+use crate::api_error::{ApiError, ApiResult};
 
 /// The maximum number of actions in one question.
 const ACTIONS_MAX: usize = 100;
@@ -46,7 +36,7 @@ impl Place {
         question: &PermissionQuestion,
         service: &Service,
         origin: &Origin,
-    ) -> Result<Self, ApiError> {
+    ) -> ApiResult<Self> {
         let name = match (&question.bucket, &question.key, &question.resource) {
             (Some(name), _, None) => BucketName::parse_readable(name)?,
             (None, None, Some(arn)) => return Ok(Self::Other(arn.clone())),
@@ -135,33 +125,12 @@ impl Place {
     }
 }
 
-/// Admits a request of any user that changes nothing.
-async fn admit(
-    gateway: &Arc<AdminState>,
-    request: Request<Body>,
-) -> Result<(bytes::Bytes, Origin), ApiError> {
-    let admitted = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await;
-    trail::no_change();
-    admitted
-}
-
-/// Shows who signs the request
-///
-/// Every caller may ask.
-#[utoipa::path(
-    get, path = "/v1/caller", operation_id = "caller", tag = "callers",
-    responses((status = 200, body = Caller))
-)]
-pub(crate) async fn show(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (_, origin) = admit(&gateway, request).await?;
-    let user = &origin.user;
-    let identities = &gateway.service.identities;
+pub(super) async fn show(call: Call<routes::Caller>) -> ApiResult<Caller> {
+    let user = &call.origin.user;
+    let identities = &call.service.identities;
     let actions = OperatorAction::ALL.iter();
-    let actions = actions.filter(|action| identities.may_operate(&origin, **action));
-    let caller = Caller {
+    let actions = actions.filter(|action| identities.may_operate(&call.origin, **action));
+    Ok(Caller {
         arn: user.arn(),
         user_id: user.unique_id(),
         account: user.id.clone(),
@@ -171,12 +140,11 @@ pub(crate) async fn show(
         key_expires: user.expires.map(Timestamp::to_iso8601),
         temporary: user.is_temporary(),
         person: user.person().map(describe_person),
-    };
-    reply(StatusCode::OK, &caller)
+    })
 }
 
 /// Returns whether the caller may list a bucket of its account, or read or write some objects in that bucket.
-async fn can_use(service: &Service, origin: &Origin, bucket: &str) -> Result<bool, ApiError> {
+async fn can_use(service: &Service, origin: &Origin, bucket: &str) -> ApiResult<bool> {
     let mut probes = vec![("s3:ListBucket", None)];
     let keys = service.identities.example_keys(origin, bucket);
     for key in keys
@@ -209,25 +177,11 @@ async fn can_use(service: &Service, origin: &Origin, bucket: &str) -> Result<boo
     Ok(false)
 }
 
-/// Lists the buckets of the caller's account that its policies let it use
-///
-/// Every caller may ask, unless a policy explicitly denies `s3:ListAllMyBuckets`. A bucket is listed if the caller may list it,
-/// or read or write some objects in it. Buckets that only a bucket policy or an ACL opens are not listed.
-#[utoipa::path(
-    get, path = "/v1/caller/buckets", operation_id = "usableBuckets", tag = "callers",
-    params(("after" = Option<String>, Query, description = "The `next` of the previous page.")),
-    responses((status = 200, body = UsableBuckets))
-)]
-pub(crate) async fn buckets(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let query = cairn_s3::Query::try_from(request.uri().query())?;
-    let (_, origin) = admit(&gateway, request).await?;
-    let service = &gateway.service;
-    service.identities.check_usable_bucket_list(&origin)?;
+pub(super) async fn buckets(call: Call<routes::UsableBuckets>) -> ApiResult<UsableBuckets> {
+    let service = &call.service;
+    service.identities.check_usable_bucket_list(&call.origin)?;
     let mut page = UsableBuckets::default();
-    let mut next = Some(query.get("after").unwrap_or_default().to_owned());
+    let mut next = Some(call.query().get("after").unwrap_or_default().to_owned());
     while let Some(after) = next {
         let list = ListBuckets {
             region: None,
@@ -235,53 +189,40 @@ pub(crate) async fn buckets(
             after,
             limit: LIST_BUCKETS_MAX,
         };
-        let listed = service.list_buckets(&origin.user, list).await?;
+        let listed = service.list_buckets(&call.origin.user, list).await?;
         for bucket in listed.buckets {
             if page.buckets.len() == BUCKETS_MAX {
                 // The name of any other bucket would be revealed.
                 page.next = page.buckets.last().map(|last| last.name.clone());
-                return reply(StatusCode::OK, &page);
+                return Ok(page);
             }
-            if can_use(service, &origin, &bucket.name).await? {
+            if can_use(service, &call.origin, &bucket.name).await? {
                 let (name, created) = (bucket.name, bucket.created.to_iso8601());
                 page.buckets.push(UsableBucket { name, created });
             }
         }
         next = listed.next;
     }
-    reply(StatusCode::OK, &page)
+    Ok(page)
 }
 
-/// Shows which of some actions the caller may carry out
-///
-/// Every caller may ask.
-#[utoipa::path(
-    post, path = "/v1/permissions", operation_id = "permissions", tag = "callers",
-    request_body(content = PermissionQuestion, example = json!({"actions": ["s3:GetObject", "s3:PutObject"], "bucket": "photos"})),
-    responses((status = 200, body = Permissions))
-)]
-pub(crate) async fn permissions(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (document, origin) = admit(&gateway, request).await?;
-    let question: PermissionQuestion =
-        json::read(&document, "a question").map_err(ApiError::invalid)?;
+pub(super) async fn permissions(call: Call<routes::Permissions>) -> ApiResult<Permissions> {
+    let question = call.document("a question")?;
     if question.actions.len() > ACTIONS_MAX {
         let message = format!("a question has at most {ACTIONS_MAX} actions");
         return Err(ApiError::invalid(message));
     }
-    let service = &gateway.service;
-    let place = Place::of(&question, service, &origin).await?;
+    let service = &call.service;
+    let place = Place::of(&question, service, &call.origin).await?;
     let mut permissions = Permissions::default();
     for action in question.actions {
-        if place.allows(service, &origin, &action).await? {
+        if place.allows(service, &call.origin, &action).await? {
             permissions.allowed.push(action);
         } else if action == "s3:PutObject" {
             permissions.upload_headers = place.upload_headers(service).await?;
         }
     }
-    reply(StatusCode::OK, &permissions)
+    Ok(permissions)
 }
 
 pub(super) fn describe_person(person: &cairn_identity::person::Person) -> Person {

@@ -1,13 +1,10 @@
 //! `GET /v1/cluster`, `GET /v1/status`, and the JSON form of the cluster.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::State;
 use cairn_api::cluster::{
     Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, MetadataAudit, Node, Process,
     Survival, Tolerance, UnusableSpace,
 };
+use cairn_api::routes;
 use cairn_api::states::{BuildState, DiskLeaving, DiskRollback, DiskTrouble, ProcessState};
 use cairn_api::status::StoreStatus;
 use cairn_identity::OperatorAction;
@@ -16,54 +13,32 @@ use cairn_service::cluster::{
     NodeInfo, ReportInfo, Survival as SurvivalInfo, ToleranceInfo,
 };
 use cairn_wire::metadata::{DiskCondition, ProcessUsage, Rollback};
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
+use http::StatusCode;
 
-use super::{admit, admit_caller, repair, reply};
-use crate::api_error::ApiError;
+use super::call::Call;
+use super::repair;
+use crate::api_error::{ApiError, ApiResult};
 use crate::problems;
 use crate::space_problem::name_largest_holder;
 use crate::state::AdminState;
 
-#[derive(OpenApi)]
-#[openapi(paths(show, status))]
-pub(super) struct Description;
-
-/// Shows the nodes, the disks, the fault tolerance and the capacity
-#[utoipa::path(
-    get, path = "/v1/cluster", operation_id = "cluster", tag = "cluster",
-    responses((status = 200, body = ClusterOverview))
-)]
-pub(crate) async fn show(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    let cluster = gateway.service.cluster().cluster_info().await?;
-    reply(StatusCode::OK, &overview(&gateway, &cluster).await)
+pub(super) async fn show(call: Call<routes::Cluster>) -> ApiResult<ClusterOverview> {
+    let cluster = call.service.cluster().cluster_info().await?;
+    Ok(overview(&call, &cluster).await)
 }
 
-/// Lists the problems of the store, each with its remedy
-#[utoipa::path(
-    get, path = "/v1/status", operation_id = "status", tag = "cluster",
-    responses((status = 200, body = StoreStatus))
-)]
-pub(crate) async fn status(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (_, origin) = admit_caller(&gateway, request).await?;
-    let cluster = gateway.service.cluster().cluster_info().await?;
-    let overview = overview(&gateway, &cluster).await;
+pub(super) async fn status(call: Call<routes::Status>) -> ApiResult<StoreStatus> {
+    let cluster = call.service.cluster().cluster_info().await?;
+    let overview = overview(&call, &cluster).await;
     let mut problems = problems::find(&overview, cluster.survival.as_ref());
     // The advice names buckets and accounts.
-    let identities = &gateway.service.identities;
-    if identities.may_operate(&origin, OperatorAction::ReadUsage) {
-        name_largest_holder(&gateway, &cluster, &overview.cluster, &mut problems).await;
+    let identities = &call.service.identities;
+    if identities.may_operate(&call.origin, OperatorAction::ReadUsage) {
+        name_largest_holder(&call, &cluster, &overview.cluster, &mut problems).await;
     }
-    let certificate = cairn_world::lock(&gateway.certificate_warning).clone();
+    let certificate = cairn_world::lock(&call.certificate_warning).clone();
     let problems = problems::with_certificate(problems, certificate.as_deref());
-    reply(StatusCode::OK, &StoreStatus { problems, overview })
+    Ok(StoreStatus { problems, overview })
 }
 
 async fn overview(gateway: &AdminState, cluster: &ClusterInfo) -> ClusterOverview {
@@ -80,11 +55,6 @@ async fn overview(gateway: &AdminState, cluster: &ClusterInfo) -> ClusterOvervie
     }
 }
 
-/// Creates the response to a request that changes the cluster.
-pub(super) fn answer(cluster: &ClusterInfo) -> Result<Response<Body>, ApiError> {
-    reply(StatusCode::OK, &render(cluster))
-}
-
 impl From<ClusterError> for ApiError {
     fn from(error: ClusterError) -> Self {
         match error {
@@ -96,7 +66,7 @@ impl From<ClusterError> for ApiError {
     }
 }
 
-fn render(cluster: &ClusterInfo) -> Cluster {
+pub(super) fn render(cluster: &ClusterInfo) -> Cluster {
     let coding = cluster.coding;
     Cluster {
         cluster: hex::encode(&cluster.id),

@@ -1,36 +1,16 @@
 //! `/v1/codings`: the codings of the storage classes with their rules, and changes of them.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State};
-use cairn_api::codings::{Coding, CodingPlan, Codings, NewCoding};
+use cairn_api::codings::{Coding, CodingPlan, Codings};
+use cairn_api::routes;
 use cairn_model::typed;
-use cairn_requests::json;
 use cairn_service::cluster::CodingChange;
 use cairn_wire::metadata::{self as wire, DiskKind};
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
 
-use super::{admit, reply};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
+use super::call::Call;
+use crate::api_error::{ApiError, ApiResult};
 
-#[derive(OpenApi)]
-#[openapi(paths(list, set))]
-pub(super) struct Description;
-
-/// Lists the erasure-coding schemes, and those that are being phased out
-#[utoipa::path(
-    get, path = "/v1/codings", operation_id = "codings", tag = "cluster",
-    responses((status = 200, body = Codings))
-)]
-pub(crate) async fn list(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    let cluster = gateway.service.cluster().read_cluster().await?;
+pub(super) async fn list(call: Call<routes::Codings>) -> ApiResult<Codings> {
+    let cluster = call.service.cluster().read_cluster().await?;
     let mut codings = Vec::new();
     let mut given_up = Vec::new();
     for pool in cluster.pool_set().all() {
@@ -43,27 +23,15 @@ pub(crate) async fn list(
             }
         }
     }
-    reply(StatusCode::OK, &Codings { codings, given_up })
+    Ok(Codings { codings, given_up })
 }
 
-/// Changes the erasure-coding scheme of a storage class, and re-encodes its data
-#[utoipa::path(
-    put, path = "/v1/codings/{class}", operation_id = "setCoding", tag = "cluster",
-    params(("class" = String, Path, example = "STANDARD")),
-    request_body(content = NewCoding, example = json!({"coding": "4+2", "dry_run": true})),
-    responses((status = 200, body = CodingPlan))
-)]
-pub(crate) async fn set(
-    State(gateway): State<Arc<AdminState>>,
-    Path(class): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
-    let document: NewCoding = json::read(&document, "a coding").map_err(ApiError::invalid)?;
+pub(super) async fn set(call: Call<routes::SetCoding>) -> ApiResult<CodingPlan> {
+    let document = call.document("a coding")?;
     let coding = cairn_model::Coding::parse(&document.coding.replace(' ', ""));
     let kinds = [DiskKind::Ssd, DiskKind::Hdd, DiskKind::Any];
     let change = CodingChange {
-        class,
+        class: call.route.class.clone(),
         coding: coding.map_err(|error| ApiError::invalid(error.to_string()))?,
         domain: document
             .failure_domain
@@ -76,9 +44,9 @@ pub(crate) async fn set(
         allows_no_parity: document.allow_no_parity,
         is_dry_run: document.dry_run,
     };
-    let planned = gateway.service.cluster().change_coding(&change).await?;
+    let planned = call.service.cluster().change_coding(&change).await?;
     let command = planned.plan.command.unwrap_or_default();
-    let plan = CodingPlan {
+    Ok(CodingPlan {
         coding: render(&command.storage_class, command.coding, command.rule),
         survives: planned.survives,
         writes_during_loss: planned.writes_during_loss,
@@ -87,12 +55,11 @@ pub(crate) async fn set(
         recoded_bytes: planned.plan.recoded_bytes,
         written_bytes: planned.plan.written_bytes,
         dry_run: change.is_dry_run,
-    };
-    reply(StatusCode::OK, &plan)
+    })
 }
 
 /// Reads the name of one of some kinds of disks.
-pub(super) fn kind(name: &str, kinds: &[DiskKind]) -> Result<DiskKind, ApiError> {
+pub(super) fn kind(name: &str, kinds: &[DiskKind]) -> ApiResult<DiskKind> {
     let found = kinds
         .iter()
         .find(|kind| kind.name().eq_ignore_ascii_case(typed::trim(name)));

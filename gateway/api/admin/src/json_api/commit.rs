@@ -2,75 +2,36 @@
 
 pub(super) mod document;
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State};
-use cairn_api::commits::{Commit, CommitResult, Committed};
-use cairn_model::limits;
-use cairn_requests::json::{self, JsonError};
-use cairn_requests::trail;
+use cairn_api::commits::{CommitResult, Committed};
+use cairn_api::routes;
+use cairn_requests::json::JsonError;
 use cairn_s3::{BucketName, S3Error, Timestamp, VersionId};
 use cairn_service::access::BucketRequest;
 use cairn_service::commits::{CommitOperation, RefusedCommit};
 use cairn_wire::metadata::CommitOutcome;
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
 
-use super::{admit_if, reply};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
+use super::call::Call;
+use crate::api_error::{ApiError, ApiResult};
 
-#[derive(OpenApi)]
-#[openapi(paths(commit))]
-pub(super) struct Description;
-
-/// Changes up to 256 objects: all of them or none
-///
-/// Each operation needs the permissions of its requests in S3. The details of a refusal have the index of the operation that
-/// is its cause.
-#[utoipa::path(
-    post, path = "/v1/buckets/{bucket}/commit", operation_id = "commit", tag = "usage",
-    request_body(content = Commit, example = json!({"token": "release-17", "operations": [
-        {"put": {"key": "latest", "base64": "MTc="}, "if_none_match": "*"},
-        {"delete": {"key": "lock"}}
-    ]})),
-    responses((status = 200, body = Committed, description = "Done, now or by an earlier request with this token."))
-)]
-pub(crate) async fn commit(
-    State(gateway): State<Arc<AdminState>>,
-    Path(bucket): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let admitted = admit_if(
-        |_| Ok(()),
-        &gateway,
-        request,
-        limits::COMMIT_DOCUMENT_LEN_MAX,
-    )
-    .await;
-    // Like the writes of S3, a commit is no administrative change.
-    trail::no_change();
-    let (body, origin) = admitted?;
-    let asked: Commit = json::read(&body, "a commit").map_err(ApiError::invalid)?;
+pub(super) async fn commit(call: Call<routes::Commit>) -> ApiResult<Committed> {
+    let asked = call.document("a commit")?;
     let token = document::token(&asked)?;
     let operations = document::operations(asked)?;
-    let bucket = BucketName::parse_readable(&bucket)?;
-    let request = BucketRequest::new(&origin, &bucket);
-    let service = &gateway.service;
+    let bucket = BucketName::parse_readable(&call.route.bucket)?;
+    let request = BucketRequest::new(&call.origin, &bucket);
+    let service = &call.service;
     let access = service.open_for_write(&request).await?;
     let record = service
         .commit_operations(&access, &operations, token.as_ref())
         .await?;
     let results = operations.iter().zip(&record.outcomes);
-    let committed = Committed {
+    Ok(Committed {
         time: Timestamp::from_millis(record.time_ms).to_iso8601(),
         position: position(&record.position),
         results: results
             .map(|(operation, outcome)| result(operation, outcome))
             .collect(),
-    };
-    reply(StatusCode::OK, &committed)
+    })
 }
 
 fn result(operation: &CommitOperation, outcome: &CommitOutcome) -> CommitResult {
