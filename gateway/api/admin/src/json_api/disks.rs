@@ -1,109 +1,47 @@
 //! `/v1/disks/{id}`: sets the kinds of disks, lets them leave the cluster, and removes them.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State};
-use cairn_api::cluster::{Cluster, DiskDeparture, DiskKindSetting};
+use cairn_api::cluster::{Cluster, DiskDeparture};
+use cairn_api::routes;
 use cairn_model::DiskId;
-use cairn_requests::json;
 use cairn_service::cluster::LeaveDisk;
 use cairn_wire::metadata::DiskKind;
-use http::{Request, Response};
-use utoipa::OpenApi;
 
-use super::{admit, cluster, codings};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
+use super::call::Call;
+use super::{cluster, codings};
+use crate::api_error::{ApiError, ApiResult};
 
-#[derive(OpenApi)]
-#[openapi(paths(set_kind, leave, stay, remove))]
-pub(super) struct Description;
-
-/// Sets the type of a disk
-#[utoipa::path(
-    put, path = "/v1/disks/{id}/kind", operation_id = "setDiskKind", tag = "cluster",
-    params(("id" = String, Path, example = "01010101010101010101010101010101")),
-    request_body(content = DiskKindSetting, example = json!({"kind": "ssd"})),
-    responses((status = 200, body = Cluster))
-)]
-pub(crate) async fn set_kind(
-    State(gateway): State<Arc<AdminState>>,
-    Path(id): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
-    let document: DiskKindSetting =
-        json::read(&document, "the kind of a disk").map_err(ApiError::invalid)?;
+pub(super) async fn set_kind(call: Call<routes::SetDiskKind>) -> ApiResult<Cluster> {
+    let document = call.document("the kind of a disk")?;
     let kind = codings::kind(&document.kind, &[DiskKind::Ssd, DiskKind::Hdd])?;
-    let cluster = gateway
-        .service
-        .cluster()
-        .set_disk_kind(parse(&id)?, kind)
-        .await?;
-    cluster::answer(&cluster)
+    let disk = parse(&call.route.id)?;
+    let cluster = call.service.cluster().set_disk_kind(disk, kind).await?;
+    Ok(cluster::render(&cluster))
 }
 
-/// Drains a disk, or declares it lost
-#[utoipa::path(
-    post, path = "/v1/disks/{id}/leave", operation_id = "leaveDisk", tag = "cluster",
-    params(("id" = String, Path, example = "01010101010101010101010101010101")),
-    request_body(content = DiskDeparture, example = json!({"lost": false})),
-    responses((status = 200, body = Cluster))
-)]
-pub(crate) async fn leave(
-    State(gateway): State<Arc<AdminState>>,
-    Path(id): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
-    let document = json::read(&document, "how it leaves").map_err(ApiError::invalid)?;
-    let DiskDeparture { lost, force } = document;
+pub(super) async fn leave(call: Call<routes::LeaveDisk>) -> ApiResult<Cluster> {
+    let DiskDeparture { lost, force } = call.document("how it leaves")?;
     let leave = LeaveDisk {
         is_lost: lost,
         force,
     };
-    let cluster = gateway
-        .service
-        .cluster()
-        .leave_disk(parse(&id)?, leave)
-        .await?;
-    cluster::answer(&cluster)
+    let disk = parse(&call.route.id)?;
+    let cluster = call.service.cluster().leave_disk(disk, leave).await?;
+    Ok(cluster::render(&cluster))
 }
 
-/// Cancels the drain of a disk
-#[utoipa::path(
-    post, path = "/v1/disks/{id}/stay", operation_id = "keepDisk", tag = "cluster",
-    params(("id" = String, Path, example = "01010101010101010101010101010101")),
-    responses((status = 200, body = Cluster))
-)]
-pub(crate) async fn stay(
-    State(gateway): State<Arc<AdminState>>,
-    Path(id): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    let cluster = gateway.service.cluster().keep_disk(parse(&id)?).await?;
-    cluster::answer(&cluster)
+pub(super) async fn stay(call: Call<routes::KeepDisk>) -> ApiResult<Cluster> {
+    let disk = parse(&call.route.id)?;
+    let cluster = call.service.cluster().keep_disk(disk).await?;
+    Ok(cluster::render(&cluster))
 }
 
-/// Removes a drained disk
-#[utoipa::path(
-    delete, path = "/v1/disks/{id}", operation_id = "removeDisk", tag = "cluster",
-    params(("id" = String, Path, example = "01010101010101010101010101010101")),
-    responses((status = 200, body = Cluster))
-)]
-pub(crate) async fn remove(
-    State(gateway): State<Arc<AdminState>>,
-    Path(id): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    let cluster = gateway.service.cluster().remove_disk(parse(&id)?).await?;
-    cluster::answer(&cluster)
+pub(super) async fn remove(call: Call<routes::RemoveDisk>) -> ApiResult<Cluster> {
+    let disk = parse(&call.route.id)?;
+    let cluster = call.service.cluster().remove_disk(disk).await?;
+    Ok(cluster::render(&cluster))
 }
 
-fn parse(id: &str) -> Result<DiskId, ApiError> {
+fn parse(id: &str) -> ApiResult<DiskId> {
     let disk = DiskId::from_hex(id);
     disk.ok_or_else(|| ApiError::invalid("a disk is named by 32 hexadecimal digits"))
 }

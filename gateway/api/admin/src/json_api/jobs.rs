@@ -1,32 +1,19 @@
 //! `/v1/jobs`: submits, shows and steers jobs. Every user can submit jobs, which act with its permissions.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State};
-use bytes::Bytes;
-use cairn_api::jobs::{
-    DryRun, DryRunPage, Job, JobList, NewJob, PlannedAction, PlannedChange, PlannedTotals,
-};
+use cairn_api::jobs::{DryRunPage, Job, JobList, PlannedAction, PlannedChange, PlannedTotals};
+use cairn_api::routes;
 use cairn_api::states::JobState;
-use cairn_identity::{OperatorAction, Origin, Scope};
+use cairn_identity::OperatorAction;
 use cairn_jobs::{Accuracy, Destination, Effect, JobError, JobInfo, Steer, Tally};
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
-use cairn_model::limits;
-use cairn_requests::json;
 use cairn_s3::Timestamp;
-use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Request, Response, StatusCode};
+use http::{StatusCode, Uri};
 use serde_json::Value;
-use utoipa::OpenApi;
 
-use super::{admit_in_scope, continuation, reply, tasks};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
-
-#[derive(OpenApi)]
-#[openapi(paths(list, submit, dry_run, show, failures, steer))]
-pub(super) struct Description;
+use super::call::{Call, PathParameters, route_of};
+use super::handler::{RawResponse, raw_response};
+use super::{continuation, tasks};
+use crate::api_error::{ApiError, ApiResult};
 
 impl From<JobError> for ApiError {
     fn from(error: JobError) -> Self {
@@ -48,21 +35,6 @@ impl From<JobError> for ApiError {
             JobError::Other(error) => error.into(),
         }
     }
-}
-
-/// Admits a request of any user. The service decides what the user may do.
-async fn admit(
-    gateway: &Arc<AdminState>,
-    request: Request<Body>,
-) -> Result<(Bytes, Origin), ApiError> {
-    admit_in_scope(
-        |_| Ok(()),
-        Some(Scope::Jobs),
-        gateway,
-        request,
-        limits::JOB_SUBMISSION_LEN_MAX,
-    )
-    .await
 }
 
 /// Returns the bucket that a job works on. An import names its bucket in `to`.
@@ -113,59 +85,32 @@ pub(super) fn render(job: &JobInfo) -> Job {
     }
 }
 
-/// Lists jobs, the newest first
-#[utoipa::path(
-    get, path = "/v1/jobs", operation_id = "listJobs", tag = "jobs", security(("signature" = []), ("token" = [])),
-    params((
-        "system" = Option<bool>, Query, example = true,
-        description = "Lists the jobs without a submitter, and adds `tasks`. Needs cairn.admin:ReadJobs."
-    )),
-    responses((status = 200, body = JobList))
-)]
-pub(crate) async fn list(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let query = cairn_s3::Query::try_from(request.uri().query())?;
-    let (_, origin) = admit(&gateway, request).await?;
-    let listing = match query.get("system") {
+pub(super) async fn list(call: Call<routes::ListJobs>) -> ApiResult<JobList> {
+    let listing = match call.query().get("system") {
         None | Some("false") => {
-            let jobs = gateway.jobs.list(&origin).await?;
+            let jobs = call.jobs.list(&call.origin).await?;
             JobList {
                 jobs: jobs.iter().map(render).collect(),
                 tasks: None,
             }
         }
         Some("true") => {
-            let identities = &gateway.service.identities;
-            identities.check_operator(&origin, OperatorAction::ReadJobs)?;
-            let mut jobs = gateway.jobs.list(&origin).await?;
+            let identities = &call.service.identities;
+            identities.check_operator(&call.origin, OperatorAction::ReadJobs)?;
+            let mut jobs = call.jobs.list(&call.origin).await?;
             jobs.retain(|job| job.submitter.is_none());
             JobList {
                 jobs: jobs.iter().map(render).collect(),
-                tasks: Some(tasks::list(&gateway).await?),
+                tasks: Some(tasks::list(&call).await?),
             }
         }
         Some(_) => return Err(ApiError::invalid("system: it must be true or false")),
     };
-    reply(StatusCode::OK, &listing)
+    Ok(listing)
 }
 
-/// Submits a job
-#[utoipa::path(
-    post, path = "/v1/jobs", operation_id = "submitJob", tag = "jobs", security(("signature" = []), ("token" = [])),
-    request_body(
-        content = NewJob,
-        example = json!({"kind": "delete", "name": "old-photos", "specification": {"objects": {"bucket": "photos", "prefix": "2019/"}}})
-    ),
-    responses((status = 201, body = Job))
-)]
-pub(crate) async fn submit(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (document, origin) = admit(&gateway, request).await?;
-    let job: NewJob = json::read(&document, "a job").map_err(ApiError::invalid)?;
+pub(super) async fn submit(call: Call<routes::SubmitJob>) -> ApiResult<Job> {
+    let job = call.document("a job")?;
     let job = cairn_jobs::NewJob {
         kind: job.kind,
         name: job.name,
@@ -176,45 +121,31 @@ pub(crate) async fn submit(
             prefix: report.prefix,
         }),
     };
-    let job = gateway.jobs.submit(&origin, job).await?;
-    reply(StatusCode::CREATED, &render(&job))
+    let job = call.jobs.submit(&call.origin, job).await?;
+    Ok(render(&job))
 }
 
-/// Shows a part of what a job would do, without changing anything
-#[utoipa::path(
-    post, path = "/v1/dry-runs", operation_id = "dryRunJob", tag = "jobs", security(("signature" = []), ("token" = [])),
-    request_body(
-        content = DryRun,
-        example = json!({"kind": "delete", "specification": {"objects": {"bucket": "photos", "prefix": "2019/"}}})
-    ),
-    responses((status = 200, body = DryRunPage))
-)]
-pub(crate) async fn dry_run(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (document, origin) = admit(&gateway, request).await?;
-    let asked: DryRun = json::read(&document, "a dry run").map_err(ApiError::invalid)?;
+pub(super) async fn dry_run(call: Call<routes::DryRunJob>) -> ApiResult<DryRunPage> {
+    let asked = call.document("a dry run")?;
     let (mut totals, after): (PlannedTotals, Option<Value>) = match &asked.after {
         Some(after) => continuation::read(after)?,
         None => Default::default(),
     };
-    let step = gateway
+    let step = call
         .jobs
-        .dry_run(&origin, &asked.kind, &asked.specification, after)
+        .dry_run(&call.origin, &asked.kind, &asked.specification, after)
         .await?;
     let changes = planned(step.tally);
     for change in &changes {
         totals.add(change.action);
     }
     let next = step.next.map(|next| continuation::write(&(totals, next)));
-    let page = DryRunPage {
+    Ok(DryRunPage {
         changes,
         totals,
         next: next.transpose()?,
         warning: step.warning,
-    };
-    reply(StatusCode::OK, &page)
+    })
 }
 
 fn planned(tally: Tally) -> Vec<PlannedChange> {
@@ -243,69 +174,36 @@ fn planned(tally: Tally) -> Vec<PlannedChange> {
     changes.chain(failures).collect()
 }
 
-/// Shows a job
-#[utoipa::path(
-    get, path = "/v1/jobs/{name}", operation_id = "showJob", tag = "jobs", security(("signature" = []), ("token" = [])),
-    params(("name" = String, Path, example = "old-photos")),
-    responses((status = 200, body = Job))
-)]
-pub(crate) async fn show(
-    State(gateway): State<Arc<AdminState>>,
-    Path(name): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (_, origin) = admit(&gateway, request).await?;
-    let job = gateway.jobs.describe(&origin, &name).await?;
-    reply(StatusCode::OK, &render(&job))
+pub(super) async fn show(call: Call<routes::ShowJob>) -> ApiResult<Job> {
+    let job = call.jobs.describe(&call.origin, &call.route.name).await?;
+    Ok(render(&job))
 }
 
-/// Lists the objects for which a job has failed, and those that it has kept or healed
-#[utoipa::path(
-    get, path = "/v1/jobs/{name}/failures", operation_id = "jobFailures", tag = "jobs",
-    security(("signature" = []), ("token" = [])),
-    params(("name" = String, Path, example = "old-photos")),
-    responses((status = 200, body = String, content_type = "text/csv"))
-)]
-pub(crate) async fn failures(
-    State(gateway): State<Arc<AdminState>>,
-    Path(name): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (_, origin) = admit(&gateway, request).await?;
-    let report = gateway.jobs.report(&origin, &name).await?;
-    let mut response = Response::new(Body::from(report));
-    let kind = HeaderValue::from_static("text/csv");
-    response.headers_mut().insert(CONTENT_TYPE, kind);
-    Ok(response)
+pub(super) async fn failures(call: Call<routes::JobFailures>) -> RawResponse {
+    let report = call.jobs.report(&call.origin, &call.route.name).await?;
+    Ok(raw_response("text/csv", report))
 }
 
-/// Pauses, resumes or cancels a job
-#[utoipa::path(
-    post, path = "/v1/jobs/{name}/{change}", operation_id = "steerJob", tag = "jobs",
-    security(("signature" = []), ("token" = [])),
-    params(
-        ("name" = String, Path, example = "old-photos"),
-        ("change" = String, Path, example = "pause", description = "`pause`, `resume` or `cancel`."),
-        ("force" = Option<bool>, Query, description = "Cancels a live import although its uncopied objects disappear.")
-    ),
-    responses((status = 200, body = Job))
-)]
-pub(crate) async fn steer(
-    State(gateway): State<Arc<AdminState>>,
-    Path((name, change)): Path<(String, String)>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let steer = match change.as_str() {
-        "pause" => Steer::Pause,
-        "resume" => Steer::Resume,
-        "cancel" => Steer::Cancel,
-        _ => return Err(ApiError::not_found()),
-    };
-    let query = cairn_s3::Query::try_from(request.uri().query());
-    let (_, origin) = admit(&gateway, request).await?;
-    if steer == Steer::Cancel && query?.get("force") != Some("true") {
-        gateway.jobs.check_cancellation(&origin, &name).await?;
+pub(super) async fn steer(call: Call<routes::SteerJob>) -> ApiResult<Job> {
+    let steer = steering(&call.route.change)?;
+    let name = &call.route.name;
+    if steer == Steer::Cancel && call.query().get("force") != Some("true") {
+        call.jobs.check_cancellation(&call.origin, name).await?;
     }
-    let job = gateway.jobs.steer(&origin, &name, steer).await?;
-    reply(StatusCode::OK, &render(&job))
+    let job = call.jobs.steer(&call.origin, name, steer).await?;
+    Ok(render(&job))
+}
+
+/// Treats a path with an unknown change like any other unknown path.
+pub(super) fn check_change(path: &PathParameters, _: &Uri) -> ApiResult<()> {
+    steering(&route_of::<routes::SteerJob>(path).change).map(drop)
+}
+
+fn steering(change: &str) -> ApiResult<Steer> {
+    match change {
+        "pause" => Ok(Steer::Pause),
+        "resume" => Ok(Steer::Resume),
+        "cancel" => Ok(Steer::Cancel),
+        _ => Err(ApiError::not_found()),
+    }
 }

@@ -1,27 +1,18 @@
 //! `/v1/keys`
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State};
 use cairn_api::kms_keys::{KmsKey, KmsKeyAction, KmsKeyChange, KmsKeyStatus, KmsKeys, NewKmsKey};
-use cairn_requests::{json, trail};
+use cairn_api::routes;
+use cairn_requests::trail;
 use cairn_service::crypto::{KeyChange, KeyError, KeyInfo, KeyStatus};
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
+use http::StatusCode;
 
-use super::{admit, reply};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
-
-#[derive(OpenApi)]
-#[openapi(paths(list, create, show, change))]
-pub(super) struct Description;
+use super::call::Call;
+use crate::api_error::{ApiError, ApiResult};
 
 /// The days until a key is deleted, unless the request says otherwise. It is the same on AWS.
 const DELETE_AFTER_DAYS: u64 = 30;
 
-fn key_change(request: &KmsKeyChange) -> Result<KeyChange, ApiError> {
+fn key_change(request: &KmsKeyChange) -> ApiResult<KeyChange> {
     Ok(match (request.change, request.after_days) {
         (KmsKeyAction::Delete, days) => KeyChange::Delete(days.unwrap_or(DELETE_AFTER_DAYS)),
         (_, Some(_)) => return Err(ApiError::invalid("only a deletion has after_days")),
@@ -68,71 +59,28 @@ fn message(key: KeyInfo) -> KmsKey {
     }
 }
 
-/// Lists the KMS keys
-#[utoipa::path(
-    get, path = "/v1/keys", operation_id = "listKeys", tag = "keys",
-    responses((status = 200, body = KmsKeys))
-)]
-pub(crate) async fn list(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    let keys = gateway.service.list_keys().await?;
+pub(super) async fn list(call: Call<routes::ListKeys>) -> ApiResult<KmsKeys> {
+    let keys = call.service.list_keys().await?;
     let keys = keys.into_iter().map(message).collect();
-    reply(StatusCode::OK, &KmsKeys { keys })
+    Ok(KmsKeys { keys })
 }
 
-/// Creates a KMS key
-#[utoipa::path(
-    post, path = "/v1/keys", operation_id = "createKey", tag = "keys",
-    request_body(content = NewKmsKey, example = json!({"id": "photos"})),
-    responses((status = 200, body = KmsKey))
-)]
-pub(crate) async fn create(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
-    let NewKmsKey { id } = json::read(&document, "a KMS key").map_err(ApiError::invalid)?;
+pub(super) async fn create(call: Call<routes::CreateKey>) -> ApiResult<KmsKey> {
+    let NewKmsKey { id } = call.document("a KMS key")?;
     trail::target("kms-key", &id);
-    let key = gateway.service.create_key(&id).await?;
-    reply(StatusCode::OK, &message(key))
+    let key = call.service.create_key(&id).await?;
+    Ok(message(key))
 }
 
-/// Shows a KMS key
-#[utoipa::path(
-    get, path = "/v1/keys/{id}", operation_id = "showKey", tag = "keys",
-    params(("id" = String, Path, description = "The ID, which can contain slashes.", example = "photos")),
-    responses((status = 200, body = KmsKey))
-)]
-pub(crate) async fn show(
-    State(gateway): State<Arc<AdminState>>,
-    Path(id): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    let key = gateway.service.show_key(&id).await?;
-    reply(StatusCode::OK, &message(key))
+pub(super) async fn show(call: Call<routes::ShowKey>) -> ApiResult<KmsKey> {
+    let key = call.service.show_key(&call.route.id).await?;
+    Ok(message(key))
 }
 
-/// Rotates, enables, disables or deletes a KMS key
-#[utoipa::path(
-    post, path = "/v1/keys/{id}", operation_id = "changeKey", tag = "keys",
-    params(("id" = String, Path, description = "The ID, which can contain slashes.", example = "photos")),
-    request_body(content = KmsKeyChange, example = json!({"change": "rotate"})),
-    responses((status = 200, body = KmsKey))
-)]
-pub(crate) async fn change(
-    State(gateway): State<Arc<AdminState>>,
-    Path(id): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
-    let changed: KmsKeyChange =
-        json::read(&document, "a change of a KMS key").map_err(ApiError::invalid)?;
+pub(super) async fn change(call: Call<routes::ChangeKey>) -> ApiResult<KmsKey> {
+    let changed = call.document("a change of a KMS key")?;
     trail::target("kms-key-change", changed.change.name());
     let change = key_change(&changed)?;
-    let key = gateway.service.change_key(&id, change).await?;
-    reply(StatusCode::OK, &message(key))
+    let key = call.service.change_key(&call.route.id, change).await?;
+    Ok(message(key))
 }

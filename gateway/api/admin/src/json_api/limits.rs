@@ -1,22 +1,12 @@
 //! `/v1/limits/{account}`
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State};
-use cairn_api::accounts::{NewRateLimit, RateLimit, RateLimits};
+use cairn_api::accounts::{RateLimit, RateLimits};
+use cairn_api::routes;
 use cairn_identity::rates::{self, LimitError};
-use cairn_requests::json;
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
+use http::StatusCode;
 
-use super::{admit, reply};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
-
-#[derive(OpenApi)]
-#[openapi(paths(show, set))]
-pub(super) struct Description;
+use super::call::Call;
+use crate::api_error::{ApiError, ApiResult};
 
 impl From<LimitError> for ApiError {
     fn from(error: LimitError) -> Self {
@@ -43,45 +33,25 @@ fn message((access_key, limit): (String, rates::RateLimit)) -> RateLimit {
     }
 }
 
-/// Shows the rate limits of an account and its access keys
-#[utoipa::path(
-    get, path = "/v1/limits/{account}", operation_id = "rateLimits", tag = "accounts",
-    responses((status = 200, body = RateLimits))
-)]
-pub(crate) async fn show(
-    State(gateway): State<Arc<AdminState>>,
-    Path(account): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    let limits = gateway.service.identities.rate_limits(&account).await?;
+pub(super) async fn show(call: Call<routes::RateLimits>) -> ApiResult<RateLimits> {
+    let account = &call.route.account;
+    let limits = call.service.identities.rate_limits(account).await?;
     let limits = limits.into_iter().map(message).collect();
-    reply(StatusCode::OK, &RateLimits { limits })
+    Ok(RateLimits { limits })
 }
 
-/// Sets a rate limit, or removes it if there is no number
-#[utoipa::path(
-    put, path = "/v1/limits/{account}", operation_id = "setRateLimit", tag = "accounts",
-    request_body(content = NewRateLimit, example = json!({"requests_per_second": 1000})),
-    responses((status = 200, body = RateLimit))
-)]
-pub(crate) async fn set(
-    State(gateway): State<Arc<AdminState>>,
-    Path(account): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
-    let limit: NewRateLimit = json::read(&document, "a limit").map_err(ApiError::invalid)?;
+pub(super) async fn set(call: Call<routes::SetRateLimit>) -> ApiResult<RateLimit> {
+    let limit = call.document("a limit")?;
     let access_key = limit.access_key.as_deref().filter(|key| !key.is_empty());
     let rate = rates::RateLimit {
         requests_per_second: limit.requests_per_second,
         bytes_per_second: limit.bytes_per_second,
     };
-    let service = &gateway.service;
+    let service = &call.service;
     service
         .identities
-        .set_rate_limit(&account, access_key, rate)
+        .set_rate_limit(&call.route.account, access_key, rate)
         .await?;
     let set = (access_key.unwrap_or_default().to_owned(), rate);
-    reply(StatusCode::OK, &message(set))
+    Ok(message(set))
 }

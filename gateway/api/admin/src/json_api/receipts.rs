@@ -1,47 +1,19 @@
 //! `/v1/receipts`, and the routes that manage the log of a bucket or of the cluster.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use axum::body::Body;
-use axum::extract::{Path, State};
-use bytes::Bytes;
-use cairn_api::receipts::{AllReceiptLogs, EraseEntries, LogSettings, ReceiptLogs, ResumeLog};
-use cairn_identity::Origin;
+use cairn_api::receipts::{AllReceiptLogs, LogSettings, ReceiptLogs};
+use cairn_api::route::Route;
+use cairn_api::routes;
+use cairn_identity::OperatorAction;
 use cairn_receipts::{Asked, ReceiptError, Subject};
-use cairn_requests::json;
 use cairn_s3::{BucketName, Query};
 use cairn_service::access::{BucketAction, BucketRequest};
-use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Request, Response, StatusCode};
-use serde::Serialize;
-use utoipa::OpenApi;
+use http::{StatusCode, Uri};
 
-use super::replication::admit_with_document;
-use super::{admit, admit_caller, reply};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
-
-#[derive(OpenApi)]
-#[openapi(paths(
-    enable,
-    show,
-    disable,
-    erase,
-    resume,
-    enable_of_cluster,
-    show_of_cluster,
-    disable_of_cluster,
-    resume_of_cluster,
-    list,
-    prove
-))]
-pub(super) struct Description;
-
-pub(super) type Gateway = State<Arc<AdminState>>;
-pub(super) type Answer = Result<Response<Body>, ApiError>;
-/// The bucket in the path. The routes of the cluster have none.
-type Bucket = Option<Path<String>>;
+use super::call::{Call, PathParameters};
+use super::handler::{RawResponse, raw_response};
+use crate::api_error::{ApiError, ApiResult};
 
 impl From<ReceiptError> for ApiError {
     fn from(error: ReceiptError) -> Self {
@@ -58,227 +30,113 @@ impl From<ReceiptError> for ApiError {
     }
 }
 
-pub(super) fn done(outcome: Result<impl Serialize, ReceiptError>) -> Answer {
-    reply(StatusCode::OK, &outcome?)
+/// Returns the log of a bucket, if the caller may carry out an action on it.
+async fn of_bucket<R>(call: &Call<R>, bucket: &str, action: BucketAction) -> ApiResult<Subject> {
+    let bucket = BucketName::parse(bucket)?;
+    let request = BucketRequest::new(&call.origin, &bucket);
+    let permit = call.service.authorize(&request, action).await?;
+    Ok(Subject::Bucket(permit.into_access()))
 }
 
-pub(super) fn text(status: u16, kind: &'static str, body: String) -> Answer {
-    let mut response = Response::new(Body::from(body));
-    *response.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    Ok(response)
+fn of_cluster<R>(call: &Call<R>) -> Subject {
+    Subject::Cluster(call.origin.user.id.clone())
 }
 
-/// Admits a caller that may carry out an action on a bucket, or one with the operator action of the route for the cluster.
-async fn admit_to(
-    gateway: &Arc<AdminState>,
-    bucket: Option<&str>,
-    action: BucketAction,
-    request: Request<Body>,
-) -> Result<(Subject, Origin, Bytes), ApiError> {
-    let Some(bucket) = bucket else {
-        let (document, origin) = admit_caller(gateway, request).await?;
-        return Ok((Subject::Cluster(origin.user.id.clone()), origin, document));
-    };
-    let (access, document) = admit_with_document(gateway, bucket, action, request).await?;
-    let origin = access.origin().clone();
-    Ok((Subject::Bucket(access), origin, document))
+pub(super) async fn enable(call: Call<routes::EnableReceipts>) -> ApiResult<ReceiptLogs> {
+    let subject = of_bucket(&call, &call.route.bucket, BucketAction::ManageReceipts).await?;
+    enable_log(&call, &subject).await
 }
 
-async fn admit_manager(
-    gateway: &Arc<AdminState>,
-    bucket: Bucket,
-    request: Request<Body>,
-) -> Result<(Subject, Origin, Bytes), ApiError> {
-    let bucket = bucket.as_ref().map(|name| name.as_str());
-    admit_to(gateway, bucket, BucketAction::ManageReceipts, request).await
-}
-
-/// Begins the log of a bucket, or changes its settings
-///
-/// Policies must allow `cairn:ManageReceipts`.
-/// The bucket for the files needs `cairn:ManageReceipts` too, and belongs to the same account.
-#[utoipa::path(
-    put, path = "/v1/buckets/{bucket}/receipts", operation_id = "enableReceipts", tag = "receipts",
-    request_body(content = LogSettings, example = json!({"to": "logs"})),
-    responses((status = 200, body = ReceiptLogs))
-)]
-pub(crate) async fn enable(
-    State(gateway): Gateway,
-    bucket: Bucket,
-    request: Request<Body>,
-) -> Answer {
-    let (subject, origin, document) = admit_manager(&gateway, bucket, request).await?;
-    let enable: LogSettings =
-        json::read(&document, "the settings of a log").map_err(ApiError::invalid)?;
+async fn enable_log<R: Route<Request = LogSettings>>(
+    call: &Call<R>,
+    subject: &Subject,
+) -> ApiResult<ReceiptLogs> {
+    let enable = call.document("the settings of a log")?;
     let target = BucketName::parse(enable.to.trim())?;
-    let request = BucketRequest::new(&origin, &target);
-    let target = gateway
+    let request = BucketRequest::new(&call.origin, &target);
+    let target = call
         .service
         .authorize(&request, BucketAction::ManageReceipts)
         .await?;
     cairn_requests::trail::target("bucket", enable.to.trim());
-    let log = gateway
+    let log = call
         .receipts
-        .enable(&subject, target.bucket(), &enable)
+        .enable(subject, target.bucket(), &enable)
         .await?;
-    gateway.jobs.require(cairn_receipts::JOB_NAME).await?;
-    done(Ok(log))
+    call.jobs.require(cairn_receipts::JOB_NAME).await?;
+    Ok(log)
 }
 
-/// Shows the logs of a bucket
-///
-/// Policies must allow `cairn:GetReceipt`.
-#[utoipa::path(
-    get, path = "/v1/buckets/{bucket}/receipts", operation_id = "receiptLogs", tag = "receipts",
-    responses((status = 200, body = ReceiptLogs))
-)]
-pub(crate) async fn show(
-    State(gateway): Gateway,
-    bucket: Bucket,
-    request: Request<Body>,
-) -> Answer {
-    let bucket = bucket.as_ref().map(|name| name.as_str());
-    let (subject, ..) = admit_to(&gateway, bucket, BucketAction::GetReceipt, request).await?;
-    done(gateway.receipts.report(&subject).await)
+pub(super) async fn show(call: Call<routes::ReceiptLogs>) -> ApiResult<ReceiptLogs> {
+    let subject = of_bucket(&call, &call.route.bucket, BucketAction::GetReceipt).await?;
+    Ok(call.receipts.report(&subject).await?)
 }
 
-/// Ends the log of a bucket
-///
-/// Policies must allow `cairn:ManageReceipts`.
-#[utoipa::path(
-    delete, path = "/v1/buckets/{bucket}/receipts", operation_id = "disableReceipts", tag = "receipts",
-    responses((status = 200, body = ReceiptLogs))
-)]
-pub(crate) async fn disable(
-    State(gateway): Gateway,
-    bucket: Bucket,
-    request: Request<Body>,
-) -> Answer {
-    let (subject, ..) = admit_manager(&gateway, bucket, request).await?;
-    done(gateway.receipts.disable(&subject).await)
+pub(super) async fn disable(call: Call<routes::DisableReceipts>) -> ApiResult<ReceiptLogs> {
+    let subject = of_bucket(&call, &call.route.bucket, BucketAction::ManageReceipts).await?;
+    Ok(call.receipts.disable(&subject).await?)
 }
 
-/// Removes all entries about an object from the logs
-///
-/// Policies must allow `cairn:ManageReceipts`.
-#[utoipa::path(
-    post, path = "/v1/buckets/{bucket}/receipts/erase", operation_id = "eraseEntries", tag = "receipts",
-    request_body(content = EraseEntries, example = json!({"key": "a.jpg"})),
-    responses((status = 200, body = ReceiptLogs))
-)]
-pub(crate) async fn erase(
-    State(gateway): Gateway,
-    bucket: Bucket,
-    request: Request<Body>,
-) -> Answer {
-    let (subject, _, document) = admit_manager(&gateway, bucket, request).await?;
-    let erase: EraseEntries =
-        json::read(&document, "the key of an object").map_err(ApiError::invalid)?;
-    done(gateway.receipts.erase(&subject, &erase).await)
+pub(super) async fn erase(call: Call<routes::EraseEntries>) -> ApiResult<ReceiptLogs> {
+    let subject = of_bucket(&call, &call.route.bucket, BucketAction::ManageReceipts).await?;
+    let erase = call.document("the key of an object")?;
+    Ok(call.receipts.erase(&subject, &erase).await?)
 }
 
-/// Begins the next log of a bucket after a restore
-///
-/// Policies must allow `cairn:ManageReceipts`.
-#[utoipa::path(
-    post, path = "/v1/buckets/{bucket}/receipts/resume", operation_id = "resumeReceipts", tag = "receipts",
-    request_body(content = ResumeLog, example = json!({})),
-    responses((status = 200, body = ReceiptLogs))
-)]
-pub(crate) async fn resume(
-    State(gateway): Gateway,
-    bucket: Bucket,
-    request: Request<Body>,
-) -> Answer {
-    let (subject, _, document) = admit_manager(&gateway, bucket, request).await?;
-    let resume: ResumeLog = json::read(&document, "a checkpoint").map_err(ApiError::invalid)?;
-    done(gateway.receipts.resume(&subject, &resume).await)
+pub(super) async fn resume(call: Call<routes::ResumeReceipts>) -> ApiResult<ReceiptLogs> {
+    let subject = of_bucket(&call, &call.route.bucket, BucketAction::ManageReceipts).await?;
+    let resume = call.document("a checkpoint")?;
+    Ok(call.receipts.resume(&subject, &resume).await?)
 }
 
-/// Begins the log of the cluster, or changes its settings
-///
-/// The bucket for the files needs `cairn:ManageReceipts` too, and belongs to the same account.
-#[utoipa::path(
-    put, path = "/v1/cluster/receipts", operation_id = "enableReceiptsOfCluster", tag = "receipts",
-    request_body(content = LogSettings, example = json!({"to": "cluster-logs"})),
-    responses((status = 200, body = ReceiptLogs))
-)]
-pub(crate) async fn enable_of_cluster(gateway: Gateway, request: Request<Body>) -> Answer {
-    enable(gateway, None, request).await
+pub(super) async fn enable_of_cluster(
+    call: Call<routes::EnableReceiptsOfCluster>,
+) -> ApiResult<ReceiptLogs> {
+    enable_log(&call, &of_cluster(&call)).await
 }
 
-/// Shows the logs of the cluster
-#[utoipa::path(
-    get, path = "/v1/cluster/receipts", operation_id = "receiptLogsOfCluster", tag = "receipts",
-    responses((status = 200, body = ReceiptLogs))
-)]
-pub(crate) async fn show_of_cluster(gateway: Gateway, request: Request<Body>) -> Answer {
-    show(gateway, None, request).await
+pub(super) async fn show_of_cluster(
+    call: Call<routes::ReceiptLogsOfCluster>,
+) -> ApiResult<ReceiptLogs> {
+    Ok(call.receipts.report(&of_cluster(&call)).await?)
 }
 
-/// Ends the log of the cluster
-#[utoipa::path(
-    delete, path = "/v1/cluster/receipts", operation_id = "disableReceiptsOfCluster", tag = "receipts",
-    responses((status = 200, body = ReceiptLogs))
-)]
-pub(crate) async fn disable_of_cluster(gateway: Gateway, request: Request<Body>) -> Answer {
-    disable(gateway, None, request).await
+pub(super) async fn disable_of_cluster(
+    call: Call<routes::DisableReceiptsOfCluster>,
+) -> ApiResult<ReceiptLogs> {
+    Ok(call.receipts.disable(&of_cluster(&call)).await?)
 }
 
-/// Begins the next log of the cluster after a restore
-#[utoipa::path(
-    post, path = "/v1/cluster/receipts/resume", operation_id = "resumeReceiptsOfCluster", tag = "receipts",
-    request_body(content = ResumeLog, example = json!({})),
-    responses((status = 200, body = ReceiptLogs))
-)]
-pub(crate) async fn resume_of_cluster(gateway: Gateway, request: Request<Body>) -> Answer {
-    resume(gateway, None, request).await
+pub(super) async fn resume_of_cluster(
+    call: Call<routes::ResumeReceiptsOfCluster>,
+) -> ApiResult<ReceiptLogs> {
+    let resume = call.document("a checkpoint")?;
+    Ok(call.receipts.resume(&of_cluster(&call), &resume).await?)
 }
 
-/// Lists the logs of all buckets
-#[utoipa::path(
-    get, path = "/v1/receipts/logs", operation_id = "allReceiptLogs", tag = "receipts",
-    responses((status = 200, body = AllReceiptLogs))
-)]
-pub(crate) async fn list(State(gateway): Gateway, request: Request<Body>) -> Answer {
-    admit(&gateway, request).await?;
-    let logs = gateway.receipts.report_all().await?;
-    reply(StatusCode::OK, &AllReceiptLogs { logs })
+pub(super) async fn list(call: Call<routes::AllReceiptLogs>) -> ApiResult<AllReceiptLogs> {
+    let logs = call.receipts.report_all().await?;
+    Ok(AllReceiptLogs { logs })
 }
 
-/// Returns a receipt in the format C2SP tlog-proof
-///
-/// Policies must allow `cairn:GetReceipt` on the bucket, and the log of the cluster needs the operator action. The request
-/// names one of `position`, `key` and `extends`. A receipt that is not there yet is a conflict with the code `ReceiptPending`.
-#[utoipa::path(
-    get, path = "/v1/receipts", operation_id = "receipt", tag = "receipts",
-    params(
-        ("bucket" = Option<String>, Query, description = "The bucket.", example = "photos"),
-        ("cluster" = Option<bool>, Query, description = "Selects the log of the cluster instead."),
-        ("position" = Option<String>, Query, description = "The position of a change.", example = "ffffffffffffffffffffffff"),
-        ("key" = Option<String>, Query, description = "The object whose writing is to be proven."),
-        ("version" = Option<String>, Query, description = "Its version. By default the current one."),
-        ("extends" = Option<u64>, Query, description = "The size of an earlier checkpoint."),
-        ("log" = Option<String>, Query, description = "The origin of that checkpoint. By default the current log."),
-        ("wait" = Option<u64>, Query, description = "The seconds to wait, at most 60."),
-    ),
-    responses((status = 200, body = String, content_type = "text/plain; charset=utf-8"))
-)]
-pub(crate) async fn prove(State(gateway): Gateway, request: Request<Body>) -> Answer {
-    let query = Query::parse(request.uri().query().unwrap_or_default())?;
-    let asked = Asked::parse(query.pairs())?;
-    let (subject, origin, _) = admit_to(
-        &gateway,
-        asked.bucket.as_deref(),
-        BucketAction::GetReceipt,
-        request,
-    )
-    .await?;
-    let _place = gateway.service.reserve_reader(origin.user.domain)?;
-    let may_wait = || !gateway.is_stopping.load(Ordering::Relaxed);
-    let receipt = gateway.receipts.prove(&subject, &asked, may_wait).await?;
-    text(200, cairn_tlog::witness::TEXT, receipt.to_string())
+pub(super) async fn prove(call: Call<routes::Receipt>) -> RawResponse {
+    let asked = Asked::parse(call.query().pairs())?;
+    let subject = match &asked.bucket {
+        Some(bucket) => of_bucket(&call, bucket, BucketAction::GetReceipt).await?,
+        None => {
+            let identities = &call.service.identities;
+            identities.check_operator(&call.origin, OperatorAction::ReadReceipts)?;
+            of_cluster(&call)
+        }
+    };
+    let _place = call.service.reserve_reader(call.origin.user.domain)?;
+    let may_wait = || !call.is_stopping.load(Ordering::Relaxed);
+    let receipt = call.receipts.prove(&subject, &asked, may_wait).await?;
+    Ok(raw_response(cairn_tlog::witness::TEXT, receipt.to_string()))
+}
+
+/// Refuses a query that does not name one receipt.
+pub(super) fn check_query(_: &PathParameters, uri: &Uri) -> ApiResult<()> {
+    Asked::parse(Query::try_from(uri.query())?.pairs())?;
+    Ok(())
 }
