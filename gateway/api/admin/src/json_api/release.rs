@@ -1,57 +1,28 @@
 //! `/v1/restore/release`: what a store that was restored from a complete backup holds back, and its release.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::State;
 use cairn_api::backups::RestoreRelease;
+use cairn_api::routes;
 use cairn_jobs::JobStatus;
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
 
-use super::{admit, reply};
-use crate::api_error::ApiError;
+use super::call::Call;
+use crate::api_error::ApiResult;
 use crate::state::AdminState;
 
-#[derive(OpenApi)]
-#[openapi(paths(show, release))]
-pub(super) struct Description;
-
-/// Shows what a restored store holds back until its release
-#[utoipa::path(
-    get, path = "/v1/restore/release", operation_id = "getRestoreRelease", tag = "cluster",
-    responses((status = 200, body = RestoreRelease))
-)]
-pub(crate) async fn show(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    answer(&gateway).await
+pub(super) async fn show(call: Call<routes::GetRestoreRelease>) -> ApiResult<RestoreRelease> {
+    answer(&call).await
 }
 
-/// Releases a store that was restored from a complete backup
-///
-/// The original store must be gone. Repeating the request changes nothing.
-#[utoipa::path(
-    post, path = "/v1/restore/release", operation_id = "releaseRestore", tag = "cluster",
-    responses((status = 200, body = RestoreRelease))
-)]
-pub(crate) async fn release(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
-    super::require_empty(&document)?;
-    if gateway.service.path.views.is_unreleased().await? {
+pub(super) async fn release(call: Call<routes::ReleaseRestore>) -> ApiResult<RestoreRelease> {
+    call.require_no_body()?;
+    if call.service.path.views.is_unreleased().await? {
         // The restore has read the backup with a key that the operator has supplied.
-        gateway.backups.record_key_copy().await?;
-        gateway.service.cluster().release_restore().await?;
+        call.backups.record_key_copy().await?;
+        call.service.cluster().release_restore().await?;
     }
-    answer(&gateway).await
+    answer(&call).await
 }
 
-async fn answer(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
+async fn answer(gateway: &AdminState) -> ApiResult<RestoreRelease> {
     let clock = gateway.service.cluster().cluster_clock().await?;
     let mut held = RestoreRelease {
         unreleased: gateway.service.path.views.is_unreleased().await?,
@@ -70,5 +41,5 @@ async fn answer(gateway: &AdminState) -> Result<Response<Body>, ApiError> {
         held.notification_targets = gateway.notifications.arns();
         held.backup_targets = gateway.backups.scheduled_targets().await?;
     }
-    reply(StatusCode::OK, &held)
+    Ok(held)
 }

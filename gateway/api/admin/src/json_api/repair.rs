@@ -1,103 +1,46 @@
 //! `/v1/repair` and `/v1/nodes/{id}/maintenance`: the state of repair and balancing, and their settings.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State};
-use cairn_api::repair::{
-    Maintenance, NewMaintenance, NewRepairSettings, OfflineDisk, OldCoding, Protection, Repair,
-    RepairSettings,
-};
+use cairn_api::repair::{Maintenance, OfflineDisk, OldCoding, Protection, Repair, RepairSettings};
+use cairn_api::routes;
 use cairn_api::states::RebuildState;
 use cairn_model::typed;
-use cairn_requests::json;
 use cairn_s3::Timestamp;
 use cairn_service::cluster::{
     AwayInfo, BeginAfter, MaintenanceInfo, RepairChange, RepairDeadline, RepairInfo, RepairRate,
 };
 use cairn_wire::metadata::{self as wire, Remedy};
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
 
-use super::{admit, codings, nodes, reply};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
+use super::call::Call;
+use super::{codings, nodes};
+use crate::api_error::{ApiError, ApiResult};
 
-#[derive(OpenApi)]
-#[openapi(paths(show, change, begin_maintenance, end_maintenance))]
-pub(super) struct Description;
-
-/// Shows the redundancy of the data and the work that is left
-#[utoipa::path(
-    get, path = "/v1/repair", operation_id = "repair", tag = "cluster",
-    responses((status = 200, body = Repair))
-)]
-pub(crate) async fn show(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    answer(&gateway.service.cluster().repair_info().await?)
+pub(super) async fn show(call: Call<routes::Repair>) -> ApiResult<Repair> {
+    Ok(render(&call.service.cluster().repair_info().await?))
 }
 
-/// Changes the settings of repair and rebalancing
-#[utoipa::path(
-    put, path = "/v1/repair", operation_id = "changeRepair", tag = "cluster",
-    request_body(content = NewRepairSettings, example = json!({"rate": "200MB"})),
-    responses((status = 200, body = Repair))
-)]
-pub(crate) async fn change(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
-    let document: NewRepairSettings =
-        json::read(&document, "settings of the repair").map_err(ApiError::invalid)?;
+pub(super) async fn change(call: Call<routes::ChangeRepair>) -> ApiResult<Repair> {
+    let document = call.document("settings of the repair")?;
     let change = RepairChange {
         rate: member("rate", document.rate, read_rate)?,
         deadline: member("deadline", document.deadline, read_deadline)?,
         begin_after: member("begin_after", document.begin_after, read_wait)?,
     };
-    answer(&gateway.service.cluster().change_repair(change).await?)
+    Ok(render(&call.service.cluster().change_repair(change).await?))
 }
 
-/// Lets the disks of a node be offline without being rebuilt
-#[utoipa::path(
-    put, path = "/v1/nodes/{id}/maintenance", operation_id = "beginMaintenance", tag = "cluster",
-    params(("id" = String, Path, example = "0000000000000001")),
-    request_body(content = NewMaintenance, example = json!({"duration": "4h"})),
-    responses((status = 200, body = Repair))
-)]
-pub(crate) async fn begin_maintenance(
-    State(gateway): State<Arc<AdminState>>,
-    Path(id): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let document = admit(&gateway, request).await?;
-    let document: NewMaintenance =
-        json::read(&document, "a maintenance").map_err(ApiError::invalid)?;
+pub(super) async fn begin_maintenance(call: Call<routes::BeginMaintenance>) -> ApiResult<Repair> {
+    let document = call.document("a maintenance")?;
     let seconds = typed::seconds(&document.duration.unwrap_or_default(), 1);
     let seconds = seconds.map_err(ApiError::invalid)?;
-    let cluster = gateway.service.cluster();
-    let announced = cluster.announce_maintenance(nodes::parse(&id)?, Some(seconds));
-    answer(&announced.await?)
+    let cluster = call.service.cluster();
+    let announced = cluster.announce_maintenance(nodes::parse(&call.route.id)?, Some(seconds));
+    Ok(render(&announced.await?))
 }
 
-/// Ends the maintenance of a node
-#[utoipa::path(
-    delete, path = "/v1/nodes/{id}/maintenance", operation_id = "endMaintenance", tag = "cluster",
-    params(("id" = String, Path, example = "0000000000000001")),
-    responses((status = 200, body = Repair))
-)]
-pub(crate) async fn end_maintenance(
-    State(gateway): State<Arc<AdminState>>,
-    Path(id): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    let cluster = gateway.service.cluster();
-    let ended = cluster.announce_maintenance(nodes::parse(&id)?, None);
-    answer(&ended.await?)
+pub(super) async fn end_maintenance(call: Call<routes::EndMaintenance>) -> ApiResult<Repair> {
+    let cluster = call.service.cluster();
+    let ended = cluster.announce_maintenance(nodes::parse(&call.route.id)?, None);
+    Ok(render(&ended.await?))
 }
 
 /// Reads a member of a document, if it is present.
@@ -105,7 +48,7 @@ fn member<T>(
     name: &str,
     text: Option<String>,
     read: fn(&str) -> Result<T, String>,
-) -> Result<Option<T>, ApiError> {
+) -> ApiResult<Option<T>> {
     let read = text.map(|text| read(typed::trim(&text))).transpose();
     read.map_err(|why| ApiError::invalid(format!("{name}: {why}")))
 }
@@ -130,10 +73,6 @@ fn read_wait(text: &str) -> Result<BeginAfter, String> {
         "never" => Ok(BeginAfter::Never),
         _ => typed::seconds(text, 1).map(BeginAfter::Seconds),
     }
-}
-
-fn answer(repair: &RepairInfo) -> Result<Response<Body>, ApiError> {
-    reply(StatusCode::OK, &render(repair))
 }
 
 fn seconds(millis: u64) -> u64 {

@@ -1,38 +1,16 @@
 //! `/v1/buckets/{bucket}/restore`: restores the objects of a bucket to a point in time, some per call.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State};
 use cairn_api::restore::{Restoration, RestoreChange, Restored, RestoredKey};
-use cairn_requests::json;
+use cairn_api::routes;
 use cairn_s3::{BucketName, ObjectKey, S3Error, Timestamp, as_of};
 use cairn_service::access::{BucketRequest, Intent, Listed, Listing};
 use cairn_service::buckets::{RestoreBucket, RestoreCursor, RestorePoint, Restored as Outcome};
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
 
-use super::{admit_caller, continuation, reply};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
+use super::call::Call;
+use super::continuation;
+use crate::api_error::ApiResult;
 
-#[derive(OpenApi)]
-#[openapi(paths(restore))]
-pub(super) struct Description;
-
-/// Restores objects to a point in time, some in each call
-#[utoipa::path(
-    post, path = "/v1/buckets/{bucket}/restore", operation_id = "restoreBucket", tag = "usage",
-    request_body(content = Restoration, example = json!({"to": "2026-11-18T12:00:00Z", "prefix": "2019/", "dry_run": true})),
-    responses((status = 200, body = Restored))
-)]
-pub(crate) async fn restore(
-    State(gateway): State<Arc<AdminState>>,
-    Path(bucket): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (document, origin) = admit_caller(&gateway, request).await?;
-    let document = json::read(&document, "a restoration").map_err(ApiError::invalid)?;
+pub(super) async fn restore(call: Call<routes::RestoreBucket>) -> ApiResult<Restored> {
     let Restoration {
         to,
         began,
@@ -40,16 +18,16 @@ pub(crate) async fn restore(
         plain_prefix,
         after,
         dry_run,
-    } = document;
-    let service = &gateway.service;
-    let now = Timestamp::from_millis(gateway.clock.wall());
+    } = call.document("a restoration")?;
+    let service = &call.service;
+    let now = Timestamp::from_millis(call.clock.wall());
     let to = as_of::parse_past(&to, now)?;
     let began = match began {
         Some(began) => as_of::parse(&began)?,
         None => service.cluster().cluster_clock().await?.time,
     };
-    let bucket = BucketName::parse(&bucket)?;
-    let request = BucketRequest::new(&origin, &bucket);
+    let bucket = BucketName::parse(&call.route.bucket)?;
+    let request = BucketRequest::new(&call.origin, &bucket);
     let access = service.open_bucket(&request).await?;
     let restore = RestoreBucket {
         to: RestorePoint::Time(to),
@@ -82,14 +60,13 @@ pub(crate) async fn restore(
     } else {
         None
     };
-    let restored = Restored {
+    Ok(Restored {
         to: to.to_iso8601(),
         began: began.to_iso8601(),
         keys: page.keys.iter().filter_map(render).collect(),
         next: page.next.as_ref().map(continuation::write).transpose()?,
         warning,
-    };
-    reply(StatusCode::OK, &restored)
+    })
 }
 
 fn render((key, outcome): &(ObjectKey, Result<Outcome, S3Error>)) -> Option<RestoredKey> {
