@@ -1,23 +1,14 @@
 //! `/v1/users`
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State};
-use cairn_api::accounts::{NewUser, User, Users};
+use cairn_api::accounts::{User, Users};
+use cairn_api::route::NoContent;
+use cairn_api::routes;
 use cairn_identity::OperatorAction;
 use cairn_identity::users::{self, ROOT, UserError, UserInfo};
-use cairn_requests::json;
-use http::{Request, Response, StatusCode};
-use utoipa::OpenApi;
+use http::StatusCode;
 
-use super::{admit, admit_caller, reply};
-use crate::api_error::ApiError;
-use crate::state::AdminState;
-
-#[derive(OpenApi)]
-#[openapi(paths(list, add, remove))]
-pub(super) struct Description;
+use super::call::Call;
+use crate::api_error::{ApiError, ApiResult};
 
 impl From<UserError> for ApiError {
     fn from(error: UserError) -> Self {
@@ -61,40 +52,19 @@ fn message(user: UserInfo) -> User {
     }
 }
 
-/// Lists the access keys of the accounts
-#[utoipa::path(
-    get, path = "/v1/users", operation_id = "listUsers", tag = "accounts",
-    responses((status = 200, body = Users))
-)]
-pub(crate) async fn list(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    let users = gateway.service.identities.list_users().await?;
+pub(super) async fn list(call: Call<routes::ListUsers>) -> ApiResult<Users> {
+    let users = call.service.identities.list_users().await?;
     let users = users.into_iter().map(message).collect();
-    reply(StatusCode::OK, &Users { users })
+    Ok(Users { users })
 }
 
-/// Creates an account with its root user, or changes it
-#[utoipa::path(
-    post, path = "/v1/users", operation_id = "putUser", tag = "accounts",
-    request_body(content = NewUser, example = json!({
-        "id": "carol", "display_name": "Carol", "access_key": "carolkey", "secret_key": "correct-horse"
-    })),
-    responses((status = 200, body = User))
-)]
-pub(crate) async fn add(
-    State(gateway): State<Arc<AdminState>>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    let (document, origin) = admit_caller(&gateway, request).await?;
-    let user: NewUser = json::read(&document, "a user").map_err(ApiError::invalid)?;
-    let identities = &gateway.service.identities;
+pub(super) async fn add(call: Call<routes::PutUser>) -> ApiResult<User> {
+    let user = call.document("a user")?;
+    let identities = &call.service.identities;
     if user.id == ROOT {
-        identities.check_operator(&origin, OperatorAction::ControlAdministrators)?;
+        identities.check_operator(&call.origin, OperatorAction::ControlAdministrators)?;
     }
-    origin.user.check_lasting_key()?;
+    call.origin.user.check_lasting_key()?;
     let user = users::NewUser {
         id: user.id,
         display_name: user.display_name,
@@ -105,23 +75,11 @@ pub(crate) async fn add(
         reopen: user.reopen,
     };
     let user = identities.put_user(user).await?;
-    reply(StatusCode::OK, &message(user))
+    Ok(message(user))
 }
 
-/// Removes an access key of an account
-#[utoipa::path(
-    delete, path = "/v1/users/{access_key}", operation_id = "removeUser", tag = "accounts",
-    params(("access_key" = String, Path, example = "carolkey")),
-    responses((status = 204))
-)]
-pub(crate) async fn remove(
-    State(gateway): State<Arc<AdminState>>,
-    Path(access_key): Path<String>,
-    request: Request<Body>,
-) -> Result<Response<Body>, ApiError> {
-    admit(&gateway, request).await?;
-    gateway.service.identities.remove_user(&access_key).await?;
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    Ok(response)
+pub(super) async fn remove(call: Call<routes::RemoveUser>) -> ApiResult<NoContent> {
+    let access_key = &call.route.access_key;
+    call.service.identities.remove_user(access_key).await?;
+    Ok(NoContent)
 }
