@@ -36,6 +36,8 @@ mod user_permissions;
 mod users;
 
 use cairn_api::cluster::Clock;
+use cairn_api::route::{NoContent, Route};
+use cairn_api::routes;
 
 use crate::args::{AdminArgs, AdminCommand, ClockCommand, NodeCommand, Waiting};
 use crate::client::Client;
@@ -94,13 +96,16 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Node(NodeCommand::Remove { id }) => {
             cluster::remove_node(&client, &part_ids::node(&client, &id)?)
         }
-        AdminCommand::Clock(ClockCommand::Show) => clock(&client, "GET", "/v1/clock"),
-        AdminCommand::Clock(ClockCommand::Accept) => clock(&client, "POST", "/v1/clock/accept"),
+        AdminCommand::Clock(ClockCommand::Show) => clock(&client, routes::Clock),
+        AdminCommand::Clock(ClockCommand::Accept) => clock(&client, routes::AcceptClock),
     }
 }
 
-fn clock(client: &Client, method: &str, path: &str) -> Result<(), Fatal> {
-    let clock: Clock = crate::client::read(&client.call(method, path, Vec::new())?)?;
+fn clock(
+    client: &Client,
+    route: impl Route<Request = NoContent, Response = Clock>,
+) -> Result<(), Fatal> {
+    let clock = client.request(route)?;
     console::report(&clock, |clock| {
         console::columns(&["time", "time-based deletion"]);
         let state = if clock.suspended {

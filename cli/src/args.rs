@@ -92,7 +92,7 @@ pub(crate) use mv::MvArgs;
 use new_store::NewStoreArgs;
 pub(crate) use providers::ProviderCommand;
 pub(crate) use receipts::{
-    GetReceiptArgs, LogArgs, ReceiptCommand, ReceiptsCommand, SaltArgs, VerifyArgs, WitnessArgs,
+    GetReceiptArgs, ReceiptCommand, ReceiptsCommand, SaltArgs, VerifyArgs, WitnessArgs,
     WitnessCommand,
 };
 pub(crate) use repair::{LostArgs, MaintenanceArgs, RepairArgs};

@@ -26,6 +26,8 @@ use aws_sigv4::http_request::{
 };
 use aws_sigv4::sign::v4;
 use aws_smithy_runtime_api::client::identity::Identity;
+use cairn_api::route::{NoContent, Route, Streamed};
+use cairn_api::routes;
 use cairn_api::status::PLAIN_HTTP_REFUSED;
 use cairn_dirs::endpoint::Endpoint;
 use cairn_transfer::{LineFault, StoreAnswer, StoreLine, StoreRequest};
@@ -147,7 +149,7 @@ impl Client {
         }
     }
 
-    /// Sends one signed request and returns the body of the answer.
+    /// Sends one signed request of S3 or of MinIO's admin API, and returns the body of the response.
     pub(crate) fn call(&self, method: &str, path: &str, body: Vec<u8>) -> Result<String, Fatal> {
         self.response_text(self.sign(method, path, body)?)
     }
@@ -156,7 +158,12 @@ impl Client {
     pub(crate) fn try_keys(&self, access_key: &str, secret_key: &str) -> Result<(), Fatal> {
         let keys = SigningKeys::new(access_key, secret_key, None, None, "cairn");
         let signer = self.connection.signer(keys, "s3");
-        let head = signer.signed_head("GET", "/v1/caller", &[], SignableBody::Bytes(&[]))?;
+        let head = signer.signed_head(
+            "GET",
+            &routes::Caller.target(),
+            &[],
+            SignableBody::Bytes(&[]),
+        )?;
         let mut response = self.send(head.map(|()| Vec::new()), Some(TIMEOUT))?;
         if response.status().is_success() {
             return Ok(());
@@ -182,32 +189,63 @@ impl Client {
         }
     }
 
-    /// Gets a JSON document.
-    pub(crate) fn fetch<T: DeserializeOwned>(&self, path: &str) -> Result<T, Fatal> {
-        read(&self.call("GET", path, Vec::new())?)
+    /// Calls a route that takes no document.
+    pub(crate) fn request<R>(&self, route: R) -> Result<R::Response, Fatal>
+    where
+        R: Route<Request = NoContent, Response: DeserializeOwned>,
+    {
+        let response = self.request_text(route)?;
+        let is_empty = R::DECLARATION.status == http::StatusCode::NO_CONTENT;
+        read(if is_empty { "null" } else { &response })
     }
 
-    /// Sends a JSON document, and returns that of the answer.
-    pub(crate) fn submit<T: DeserializeOwned>(
+    /// As [`Self::request`], but returns the response as the server wrote it.
+    pub(crate) fn request_text<R>(&self, route: R) -> Result<String, Fatal>
+    where
+        R: Route<Request = NoContent>,
+    {
+        self.call(R::DECLARATION.method.name(), &route.target(), Vec::new())
+    }
+
+    /// Calls a route with a document.
+    pub(crate) fn submit<R>(&self, route: R, document: &R::Request) -> Result<R::Response, Fatal>
+    where
+        R: Route<Request: Serialize, Response: DeserializeOwned>,
+    {
+        read(&self.submit_for_text(route, document)?)
+    }
+
+    /// As [`Self::submit`], but returns the response as the server wrote it.
+    pub(crate) fn submit_for_text<R>(
         &self,
-        method: &str,
-        path: &str,
-        document: &impl Serialize,
-    ) -> Result<T, Fatal> {
+        route: R,
+        document: &R::Request,
+    ) -> Result<String, Fatal>
+    where
+        R: Route<Request: Serialize>,
+    {
         let body =
             serde_json::to_vec(document).map_err(|error| Fatal::new("the request", error))?;
-        read(&self.call(method, path, body)?)
+        self.call(R::DECLARATION.method.name(), &route.target(), body)
     }
 
-    /// Sends a signed `GET` and returns the body of the answer, which may take as long as the server keeps sending.
-    pub(crate) fn download(&self, path: &str) -> Result<impl Read + use<>, Fatal> {
-        let request = self.sign("GET", path, Vec::new())?;
+    /// Returns the body of a response, which may take as long as the server keeps sending.
+    pub(crate) fn download<R>(&self, route: R) -> Result<Box<dyn Read>, Fatal>
+    where
+        R: Route<Request = NoContent, Response: Streamed>,
+    {
+        self.download_from(&route.target())
+    }
+
+    /// As [`Self::download`], for a caller that chooses between several routes.
+    pub(crate) fn download_from(&self, target: &str) -> Result<Box<dyn Read>, Fatal> {
+        let request = self.sign("GET", target, Vec::new())?;
         let mut response = self.send(request, None)?;
         if !response.status().is_success() {
             let text = response.body_mut().read_to_string().unwrap_or_default();
             return Err(self.refusal(response.status(), &text));
         }
-        Ok(response.into_body().into_reader())
+        Ok(Box::new(response.into_body().into_reader()))
     }
 
     /// Sends a request. `whole` limits the time for the whole answer.

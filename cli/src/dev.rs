@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
+use cairn_api::routes;
 use cairn_dirs::credentials::Credentials;
 use cairn_host::files;
 use cairn_node::borrowed_identity;
@@ -64,7 +65,7 @@ pub(crate) fn server(arguments: DevServerArgs) -> Result<(), Fatal> {
 /// Deletes everything in a development server, and waits until the server is ready again.
 pub(crate) fn reset(args: &ConnectArgs) -> Result<(), Fatal> {
     let client = Client::new(args)?;
-    client.call("POST", "/v1/dev/reset", Vec::new())?;
+    client.request(routes::ResetDevelopmentStore)?;
     client.ask("/health/live").map(drop)
 }
 

@@ -10,12 +10,12 @@ mod tests;
 use std::time::Duration;
 
 use cairn_api::cluster::{Cluster, ClusterOverview, Tolerance};
-use cairn_api::replication::{RuleReport, RuleReports};
-use cairn_api::sites::{PeerReport, Report};
+use cairn_api::replication::RuleReport;
+use cairn_api::route::{NoContent, Route};
+use cairn_api::routes;
+use cairn_api::sites::PeerReport;
 use cairn_api::states::{DiskLeaving, HealthState};
-use cairn_api::status::{
-    LESS_TOLERANT, Problem, ProblemKind, REMOVED_MEMBER, Severity, StoreStatus, sentence,
-};
+use cairn_api::status::{LESS_TOLERANT, Problem, ProblemKind, REMOVED_MEMBER, Severity, sentence};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -151,7 +151,7 @@ impl StatusReport {
     }
 
     fn fetch_details(&mut self, client: &Client) {
-        match client.fetch::<StoreStatus>("/v1/status") {
+        match client.request(routes::Status) {
             Ok(status) => (self.problems, self.overview) = (status.problems, Some(status.overview)),
             Err(error) => {
                 let mut text = sentence(&error.to_string());
@@ -167,12 +167,13 @@ impl StatusReport {
                 ));
             }
         }
-        if let Some(sites) = self.fetch_if_allowed::<Report>(client, "sites") {
+        if let Some(sites) = self.fetch_if_allowed(client, routes::Sites, "sites") {
             self.problems
                 .extend(sites.peers.iter().filter_map(site_problem));
             self.sites = Some(sites.peers);
         }
-        if let Some(replication) = self.fetch_if_allowed::<RuleReports>(client, "replication") {
+        if let Some(replication) = self.fetch_if_allowed(client, routes::Replication, "replication")
+        {
             self.problems
                 .extend(replication.rules.iter().filter_map(replication_problem));
         }
@@ -181,10 +182,11 @@ impl StatusReport {
     fn fetch_if_allowed<T: DeserializeOwned>(
         &mut self,
         client: &Client,
+        route: impl Route<Request = NoContent, Response = T>,
         subject: &str,
     ) -> Option<T> {
         client
-            .fetch(&format!("/v1/{subject}"))
+            .request(route)
             .inspect_err(|error| {
                 let severity = if error.has_code("AccessDenied") {
                     Severity::Notice

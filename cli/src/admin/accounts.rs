@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use cairn_api::route::{AnyObject, AnyValue};
+use cairn_api::routes;
 use cairn_dirs::credentials::Credentials;
 use cairn_host::text;
 use cairn_identity::users::ROOT;
@@ -13,7 +15,6 @@ use cairn_world::real::RealClock;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use super::usage::encoded;
 use super::{Client, apply, kms_keys};
 use crate::args::{
     AccountArgs, GroupCommand, Holder, HolderArgs, KeyArgs, KeyCommand, PolicyCommand, RoleCommand,
@@ -34,8 +35,9 @@ pub(super) struct Account<'a> {
 impl Account<'_> {
     /// Carries out an operation of IAM.
     pub(super) fn call(&self, operation: &str, parameters: &Value) -> Result<Value, Fatal> {
-        let path = format!("/v1/accounts/{}/{operation}", encoded(self.id));
-        self.client.submit("POST", &path, parameters)
+        let route = routes::IamOfAccount::new(self.id, operation);
+        let AnyValue(result) = self.client.submit(route, &AnyObject(parameters.clone()))?;
+        Ok(result)
     }
 
     /// Returns the user with a name, or the root user.

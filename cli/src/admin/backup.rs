@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cairn_api::routes;
 use cairn_host::files::SECRET;
 use cairn_recovery::backup_dir::{BackupDir, newest_state};
 use cairn_recovery::backup_file::BackupFile;
@@ -56,7 +57,7 @@ pub(super) fn run(client: &Client, file: &Path) -> Result<(), Fatal> {
                 "the backup takes standard output: name a file",
             ));
         }
-        let received = client.download("/v1/backup")?;
+        let received = client.download(routes::Backup)?;
         return copy(received, console::output()).map(drop);
     }
     if file.is_dir() {
@@ -68,7 +69,7 @@ pub(super) fn run(client: &Client, file: &Path) -> Result<(), Fatal> {
     let part = part_of(file);
     let fail = |error: io::Error| Fatal::new(part.display(), error);
     let to = create(&part).map_err(fail)?;
-    let received = client.download("/v1/backup");
+    let received = client.download(routes::Backup);
     let copied = received.and_then(|received| copy(received, &to));
     let done = copied.and_then(|len| {
         to.sync_all().map_err(fail)?;
@@ -95,7 +96,7 @@ pub(super) fn update(client: &Client, dir: &Path) -> Result<(), Fatal> {
     let mut backup = BackupDir::open(dir)?;
     let mut attempt = 1;
     let len = loop {
-        match backup.update(&|path| Ok(Box::new(client.download(path)?))) {
+        match backup.update(&|target| client.download_from(target)) {
             Err(error) if backup.has_begun() && attempt < ATTEMPTS => {
                 console::line(format_args!("{error}. Trying again."));
                 std::thread::sleep(PAUSE);

@@ -2,11 +2,10 @@
 
 mod schedules;
 
-use cairn_api::bucket_snapshots::{
-    BucketSnapshot, BucketSnapshotDiff, BucketSnapshotState, BucketSnapshots,
-};
-use cairn_api::jobs::{Job, NewJob};
-use cairn_transfer::escaped;
+use cairn_api::bucket_snapshots::{BucketSnapshotState, BucketSnapshots, NewFork};
+use cairn_api::jobs::NewJob;
+use cairn_api::route::Route;
+use cairn_api::routes;
 use serde_json::json;
 
 use super::{Client, jobs};
@@ -19,7 +18,10 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
     let client = &Client::new(&args.store)?;
     match args.command {
         BucketSnapshotCommand::Create(snapshot) => {
-            let created: BucketSnapshot = client.submit("PUT", &path(&snapshot), &json!({}))?;
+            let created = client.request(routes::CreateSnapshot::new(
+                &snapshot.bucket,
+                &snapshot.name,
+            ))?;
             console::report(&created, |one| {
                 console::line(format_args!("s3://{}", one.alias))
             });
@@ -51,7 +53,7 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
             if trial.dry_run {
                 jobs::dry_run(client, job)?;
             } else {
-                let job = client.submit("POST", "/v1/jobs", &job)?;
+                let job = client.submit(routes::SubmitJob, &job)?;
                 jobs::attend(client, &job, waiting.waits(Waiting::Wait))?;
             }
             require_complete(client, &snapshot, None)
@@ -61,32 +63,26 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
             to,
             waiting,
         } => {
-            let path = format!("{}/fork", path(&snapshot));
-            let job: Job = client.submit("POST", &path, &json!({ "to": to }))?;
+            let route = routes::ForkSnapshot::new(&snapshot.bucket, &snapshot.name);
+            let job = client.submit(route, &NewFork { to })?;
             jobs::attend(client, &job, waiting.waits(Waiting::Wait))?;
             require_complete(client, &snapshot, None)
         }
         BucketSnapshotCommand::Delete(snapshot) => client
-            .call("DELETE", &path(&snapshot), Vec::new())
+            .request(routes::DeleteSnapshot::new(
+                &snapshot.bucket,
+                &snapshot.name,
+            ))
             .map(drop),
         BucketSnapshotCommand::Schedule(args) => schedules::run(client, &args),
     }
 }
 
-fn path_of_all(bucket: &str) -> String {
-    format!("/v1/buckets/{}/snapshots", escaped(bucket))
-}
-
-fn path(snapshot: &BucketSnapshotArgs) -> String {
-    format!(
-        "{}/{}",
-        path_of_all(&snapshot.bucket),
-        escaped(&snapshot.name)
-    )
-}
-
 fn list(client: &Client, bucket: &str) -> Result<(), Fatal> {
-    console::report(&client.fetch(&path_of_all(bucket))?, print_list);
+    console::report(
+        &client.request(routes::ListSnapshots::new(bucket))?,
+        print_list,
+    );
     Ok(())
 }
 
@@ -119,15 +115,13 @@ fn diff(
     other: Option<&str>,
     prefix: &str,
 ) -> Result<(), Fatal> {
-    let other = other
-        .map(|name| format!("&to={}", escaped(name)))
-        .unwrap_or_default();
-    let path = format!("{}/diff?prefix={}{other}", path(snapshot), escaped(prefix));
+    let route = routes::DiffSnapshot::new(&snapshot.bucket, &snapshot.name)
+        .prefix(prefix)
+        .with(other, routes::DiffSnapshot::to);
     console::table(&["change", "key"], "There are no differences.");
     let mut next = Some(String::new());
     while let Some(after) = next {
-        let page: BucketSnapshotDiff =
-            client.fetch(&format!("{path}&after={}", escaped(&after)))?;
+        let page = client.request(route.clone().after(&after))?;
         for one in page.keys {
             console::report(&one, |one| {
                 console::line(format_args!(
@@ -150,7 +144,7 @@ fn require_complete(
     other: Option<&str>,
 ) -> Result<(), Fatal> {
     // A user that is limited to a prefix may not list the snapshots.
-    let Ok(listing) = client.fetch::<BucketSnapshots>(&path_of_all(&snapshot.bucket)) else {
+    let Ok(listing) = client.request(routes::ListSnapshots::new(&snapshot.bucket)) else {
         return Ok(());
     };
     let incomplete = listing.snapshots.iter().find(|one| {

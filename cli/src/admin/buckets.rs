@@ -1,8 +1,8 @@
 //! `cairn admin bucket`.
 
 use cairn_api::jobs::NewJob;
-use cairn_api::restore::{Restoration, RestoreChange, Restored, RestoredKey};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use cairn_api::restore::{Restoration, RestoreChange, RestoredKey};
+use cairn_api::routes;
 use serde_json::json;
 
 use super::{Client, compression, jobs, space, usage};
@@ -41,8 +41,7 @@ pub(super) fn run(client: &Client, command: BucketCommand) -> Result<(), Fatal> 
 }
 
 fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
-    let bucket = utf8_percent_encode(&args.bucket, NON_ALPHANUMERIC);
-    let path = format!("/v1/buckets/{bucket}/restore");
+    let route = routes::RestoreBucket::new(&args.bucket);
     let is_job = !args.dry_run && !args.waiting.waits(Waiting::Wait);
     let mut asked = Restoration {
         to: args.to.clone(),
@@ -51,7 +50,7 @@ fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
         dry_run: args.dry_run || is_job,
         ..Restoration::default()
     };
-    let mut part: Restored = client.submit("POST", &path, &asked)?;
+    let mut part = client.submit(route.clone(), &asked)?;
     if is_job {
         // The server has checked the time, and has written it as a job needs it.
         let objects = json!({ "bucket": args.bucket, "prefix": args.prefix });
@@ -61,7 +60,7 @@ fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
             specification: json!({ "objects": objects, "to": part.to }),
             ..NewJob::default()
         };
-        return jobs::attend(client, &client.submit("POST", "/v1/jobs", &job)?, false);
+        return jobs::attend(client, &client.submit(routes::SubmitJob, &job)?, false);
     }
     jobs::warn(part.warning.as_deref());
     console::columns(&["change", "key"]);
@@ -78,7 +77,7 @@ fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
         };
         (asked.after, asked.began) = (next, Some(part.began));
         console::status(tally.summary(args.dry_run));
-        let answer = client.submit("POST", &path, &asked);
+        let answer = client.submit(route.clone(), &asked);
         console::status("");
         part = answer?;
     }

@@ -1,6 +1,7 @@
 //! `cairn admin change-log`.
 
 use cairn_api::changes::{ChangeLog, ChangeRetention};
+use cairn_api::routes;
 
 use super::Client;
 use crate::args::ChangeLogCommand;
@@ -9,13 +10,13 @@ use crate::{Fatal, console};
 /// Shows the change log, or changes what it keeps.
 pub(super) fn run(client: &Client, command: &ChangeLogCommand) -> Result<(), Fatal> {
     let log = match command {
-        ChangeLogCommand::Show => client.fetch("/v1/change-log")?,
+        ChangeLogCommand::Show => client.request(routes::ChangeLog)?,
         ChangeLogCommand::Keep(keep) => {
             let retention = ChangeRetention {
                 keep_changes: keep.changes,
                 keep_seconds: keep.time,
             };
-            client.submit("PUT", "/v1/change-log", &retention)?
+            client.submit(routes::KeepChanges, &retention)?
         }
     };
     console::report(&log, print);

@@ -7,6 +7,7 @@ use cairn_api::cluster::{
     Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, DiskDeparture, DiskKindSetting,
     Node, NodeLoss,
 };
+use cairn_api::routes;
 use cairn_api::states::{BuildState, DiskRollback, DiskTrouble, HealthState, NodeRole};
 use cairn_placement::amounts::size;
 use serde::de::DeserializeOwned;
@@ -39,7 +40,7 @@ fn health(client: &Client) -> Health {
 
 /// Gets the answer of the JSON API. If the server is unavailable, only its health check says why.
 fn describe(client: &Client) -> Result<String, Fatal> {
-    let answer = client.call("GET", "/v1/cluster", Vec::new());
+    let answer = client.request_text(routes::Cluster);
     answer.map_err(|error| {
         let Health { status, reason, .. } = health(client);
         match reason.filter(|_| status == Some(HealthState::Unavailable)) {
@@ -63,7 +64,7 @@ fn member(member: &Member) -> String {
 /// Asks the server what the store in `dir` survives. Returns `None` if it does not run.
 pub(crate) fn survival(dir: &Path) -> Option<(String, Vec<String>)> {
     let client = Client::of_server(dir).ok()?;
-    let survival = client.fetch::<Cluster>("/v1/cluster").ok()?.survival?;
+    let survival = client.request(routes::Cluster).ok()?.cluster.survival?;
     Some((survival.data, survival.warnings))
 }
 
@@ -76,8 +77,8 @@ pub(super) fn disk(client: &Client, command: &DiskCommand) -> Result<(), Fatal> 
     | DiskCommand::Remove { id }) = command;
     let id = &part_ids::disk(client, id)?;
     let leave = |departure: DiskDeparture, waiting: WaitArgs| {
-        let answer: Value = client.submit("POST", &format!("/v1/disks/{id}/leave"), &departure)?;
-        drained(client, &answer, waiting, |disk| {
+        let answer = client.submit_for_text(routes::LeaveDisk::new(id), &departure)?;
+        drained(client, answer, waiting, |disk| {
             disk.id.eq_ignore_ascii_case(id)
         })
     };
@@ -93,13 +94,11 @@ pub(super) fn disk(client: &Client, command: &DiskCommand) -> Result<(), Fatal> 
             leave(DiskDeparture { lost: true, force }, waiting)?
         }
         DiskCommand::Kind { ref kind, .. } => {
-            let (path, kind) = (format!("/v1/disks/{id}/kind"), kind.clone());
-            client
-                .submit::<Value>("PUT", &path, &DiskKindSetting { kind })?
-                .to_string()
+            let setting = DiskKindSetting { kind: kind.clone() };
+            client.submit_for_text(routes::SetDiskKind::new(id), &setting)?
         }
-        DiskCommand::Stay { .. } => client.call("POST", &format!("/v1/disks/{id}/stay"), vec![])?,
-        DiskCommand::Remove { .. } => client.call("DELETE", &format!("/v1/disks/{id}"), vec![])?,
+        DiskCommand::Stay { .. } => client.request_text(routes::KeepDisk::new(id))?,
+        DiskCommand::Remove { .. } => client.request_text(routes::RemoveDisk::new(id))?,
     };
     print(&answer)
 }
@@ -111,8 +110,8 @@ pub(super) fn lose_node(
     force: bool,
     waiting: WaitArgs,
 ) -> Result<(), Fatal> {
-    let answer = client.submit("POST", &format!("/v1/nodes/{id}/lost"), &NodeLoss { force })?;
-    print(&drained(client, &answer, waiting, |disk| {
+    let answer = client.submit_for_text(routes::LoseNode::new(id), &NodeLoss { force })?;
+    print(&drained(client, answer, waiting, |disk| {
         disk.node.eq_ignore_ascii_case(id)
     })?)
 }
@@ -120,15 +119,15 @@ pub(super) fn lose_node(
 /// Returns `answer`, or with `--wait` the cluster once the selected disks have no partitions.
 fn drained(
     client: &Client,
-    answer: &Value,
+    answer: String,
     waiting: WaitArgs,
     is_selected: impl Fn(&&Disk) -> bool,
 ) -> Result<String, Fatal> {
     if !waiting.waits(Waiting::NoWait) {
-        return Ok(answer.to_string());
+        return Ok(answer);
     }
     jobs::poll(|| {
-        let answer = client.call("GET", "/v1/cluster", Vec::new())?;
+        let answer = client.request_text(routes::Cluster)?;
         let cluster: Cluster = read(&answer)?;
         let disks = || cluster.disks.iter().filter(&is_selected);
         if disks().any(|disk| disk.leaving.is_none()) {
@@ -152,7 +151,7 @@ fn drained(
 
 /// Removes a node.
 pub(super) fn remove_node(client: &Client, id: &str) -> Result<(), Fatal> {
-    print(&client.call("DELETE", &format!("/v1/nodes/{id}"), Vec::new())?)
+    print(&client.request_text(routes::RemoveNode::new(id))?)
 }
 
 fn print(answer: &str) -> Result<(), Fatal> {

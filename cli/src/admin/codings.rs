@@ -3,8 +3,8 @@
 use std::num::NonZeroU8;
 
 use cairn_api::codings::{Coding, CodingPlan, Codings, NewCoding};
+use cairn_api::routes;
 use cairn_placement::amounts::size;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{Client, repair};
 use crate::args::{CodingCommand, SetCodingArgs};
@@ -14,7 +14,7 @@ pub(super) fn run(client: &Client, command: &CodingCommand) -> Result<(), Fatal>
     console::columns(&["storage class", "scheme", "placement", "disk type"]);
     match command {
         CodingCommand::Set(args) => return set(client, args),
-        CodingCommand::List => console::report(&client.fetch("/v1/codings")?, print_codings),
+        CodingCommand::List => console::report(&client.request(routes::Codings)?, print_codings),
     }
     Ok(())
 }
@@ -39,8 +39,7 @@ fn set(client: &Client, args: &SetCodingArgs) -> Result<(), Fatal> {
         allow_no_parity: args.allow_no_parity,
         dry_run: args.dry_run,
     };
-    let class = utf8_percent_encode(&args.class, NON_ALPHANUMERIC);
-    let plan: CodingPlan = client.submit("PUT", &format!("/v1/codings/{class}"), &request)?;
+    let plan = client.submit(routes::SetCoding::new(&args.class), &request)?;
     console::report(&plan, |plan| {
         plan_lines(plan).into_iter().for_each(console::line)
     });

@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use cairn_api::compression::{BucketCompression, CompressionSetting, Savings};
+use cairn_api::routes;
 use cairn_placement::amounts::size;
 
-use super::usage::encoded;
 use super::{Client, jobs};
 use crate::Fatal;
 use crate::args::{WaitArgs, Waiting};
@@ -18,14 +18,17 @@ pub(super) fn of_bucket(
     is_on: Option<bool>,
     waiting: WaitArgs,
 ) -> Result<(), Fatal> {
-    let path = format!("/v1/buckets/{}/compression", encoded(bucket));
+    let current = || client.request(routes::GetBucketCompression::new(bucket));
     let mut state: BucketCompression = match is_on {
-        Some(enabled) => client.submit("PUT", &path, &CompressionSetting { enabled })?,
-        None => client.fetch(&path)?,
+        Some(enabled) => client.submit(
+            routes::SetBucketCompression::new(bucket),
+            &CompressionSetting { enabled },
+        )?,
+        None => current()?,
     };
     if waiting.waits(Waiting::NoWait) {
         state = jobs::poll(|| {
-            let state: BucketCompression = client.fetch(&path)?;
+            let state: BucketCompression = current()?;
             Ok(if state.scanning {
                 ControlFlow::Continue(line(&state))
             } else {
@@ -40,7 +43,7 @@ pub(super) fn of_bucket(
 
 /// Shows the savings of the store, and the buckets for which compression is on.
 pub(super) fn of_store(client: &Client) -> Result<(), Fatal> {
-    console::report(&client.fetch("/v1/savings")?, print_savings);
+    console::report(&client.request(routes::GetSavings)?, print_savings);
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! `cairn admin cors`.
 
 use cairn_api::cluster::DefaultCors;
+use cairn_api::routes;
 
 use super::Client;
 use crate::args::CorsCommand;
@@ -8,9 +9,9 @@ use crate::{Fatal, console};
 
 /// Shows or replaces the default origins.
 pub(super) fn run(client: &Client, command: CorsCommand) -> Result<(), Fatal> {
-    let set = |origins| client.submit("PUT", "/v1/cors", &DefaultCors { origins });
+    let set = |origins| client.submit(routes::SetDefaultCors, &DefaultCors { origins });
     let cors: DefaultCors = match command {
-        CorsCommand::Show => client.fetch("/v1/cors")?,
+        CorsCommand::Show => client.request(routes::DefaultCors)?,
         CorsCommand::Set { origins } => set(origins)?,
         CorsCommand::Clear => set(Vec::new())?,
     };

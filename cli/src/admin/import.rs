@@ -3,16 +3,14 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use cairn_api::caller::Caller;
 use cairn_api::imports::{Omission, OtherBuckets, OtherStore};
-use cairn_api::jobs::{Job, JobList, NewJob};
+use cairn_api::jobs::{Job, NewJob};
+use cairn_api::routes;
 use cairn_api::states::JobState;
-use cairn_api::usage::Usage;
 use cairn_gateway::MINIO_VOLUME;
 use cairn_host::text;
 use serde_json::{Value, json};
 
-use super::usage::encoded;
 use super::{Client, import_all, jobs, omissions};
 use crate::Fatal;
 use crate::args::{ImportArgs, MissingKeys, Waiting};
@@ -55,15 +53,11 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         secret_key: key("CAIRN_SOURCE_SECRET_KEY")?,
     };
     // A caller may be allowed to submit jobs, but not to list them.
-    let listed: Result<JobList, Fatal> = client.fetch("/v1/jobs");
+    let listed = client.request(routes::ListJobs::new());
     let mut earlier = listed.map(|list| list.jobs).unwrap_or_default();
-    let caller = client
-        .fetch("/v1/caller")
-        .ok()
-        .map(|caller: Caller| caller.arn);
+    let caller = client.request(routes::Caller).ok().map(|caller| caller.arn);
     earlier.retain(|job| job.ended.is_none() && !is_stranded(job, caller.as_deref()));
-    let path = format!("/v1/import/buckets?all={}", args.scope.all);
-    let listed: Result<OtherBuckets, Fatal> = client.submit("POST", &path, &source);
+    let listed = client.submit(routes::OtherBuckets::new().all(args.scope.all), &source);
     let listed = if args.scope.all {
         listed?
     } else {
@@ -276,7 +270,7 @@ impl Importer<'_> {
             return Ok(job.clone());
         }
         self.client
-            .submit("POST", "/v1/jobs", &self.job(kind, bucket, missing_keys))
+            .submit(routes::SubmitJob, &self.job(kind, bucket, missing_keys))
     }
 
     /// Prints the name of each bucket, and then what its import would do.
@@ -316,17 +310,16 @@ impl Importer<'_> {
 
     /// Waits for the first step of a live import. Before that step, reads miss the source's objects and deletions have no effect.
     fn await_live_bucket(&self, job: &str, bucket: &str) -> Result<(), Fatal> {
-        let usage_path = format!("/v1/buckets/{}/usage", encoded(bucket));
         let stalled = jobs::poll(|| {
             // The job is read first, because a problem after its first step is no obstacle.
-            let job: Job = match self.client.fetch(&format!("/v1/jobs/{}", encoded(job))) {
+            let job = match self.client.request(routes::ShowJob::new(job)) {
                 // A caller may be allowed to submit jobs, but not to see them.
                 Err(error) if error.has_code("AccessDenied") => {
                     return Ok(ControlFlow::Break(None));
                 }
                 job => job?,
             };
-            let usage = self.client.fetch::<Usage>(&usage_path);
+            let usage = self.client.request(routes::BucketUsage::new(bucket));
             // A caller that may not read the usage sees the first step end only by the counts of the job.
             let has_begun =
                 job.status == JobState::Done || job.objects + job.skipped + job.failures > 0;

@@ -15,13 +15,14 @@ use std::time::Duration;
 
 use cairn_api::imports::{FoundOmissions, Omission, OmissionKind};
 use cairn_api::jobs::Job;
+use cairn_api::routes;
 use cairn_api::states::JobState;
 
 use self::failures::Differences;
 use self::page::{Outcome, Page};
 use super::import::Importer;
 use super::omissions;
-use super::usage::{self, encoded};
+use super::usage;
 use crate::{Fatal, console};
 
 /// The buckets that are copied or compared at the same time. A gateway works on as many jobs.
@@ -183,8 +184,8 @@ impl Move<'_> {
     fn end(&self, bucket: &mut Bucket, job: &Job) -> Result<(), Fatal> {
         let mut differences = Differences::default();
         if job.failures + job.kept > 0 {
-            let path = format!("/v1/jobs/{}/failures", encoded(&job.name));
-            differences = Differences::read(self.importer.client.download(&path)?)?;
+            let route = routes::JobFailures::new(&job.name);
+            differences = Differences::read(self.importer.client.download(route)?)?;
         }
         let outcome = &mut bucket.outcome;
         if job.status != JobState::Done {
@@ -224,8 +225,8 @@ impl Move<'_> {
                 }
                 if let Stage::Working(name) = &bucket.stage {
                     working += 1;
-                    let path = format!("/v1/jobs/{}", encoded(name));
-                    let looked = self.importer.client.fetch::<Job>(&path);
+
+                    let looked = self.importer.client.request(routes::ShowJob::new(name));
                     let looked = looked.and_then(|job| match job.ended {
                         Some(_) => self.end(bucket, &job),
                         None => {

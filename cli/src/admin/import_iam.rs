@@ -1,12 +1,12 @@
 //! `cairn admin import-iam`: creates what `mc admin cluster iam export` has written.
 
 use cairn_api::imports::{FoundOmissions, IamDifferences, ImportedIam, RemovedIam};
+use cairn_api::routes;
 use cairn_identity::users::ROOT;
 use cairn_import::import_iam::{self, Event, Export, IamTarget, MC_AGENT, RemovedRecords};
 use serde_json::Value;
 
 use super::accounts::Account;
-use super::usage::encoded;
 use super::{Client, omissions};
 use crate::args::ImportIamArgs;
 use crate::{Fatal, console};
@@ -21,16 +21,12 @@ impl IamTarget for Account<'_> {
     }
 
     fn removed(&self) -> Result<RemovedIam, Fatal> {
-        self.client
-            .fetch(&format!("/v1/import/iam/{}", encoded(self.id)))
+        self.client.request(routes::RemovedIam::new(self.id))
     }
 
     fn record(&self, imported: &ImportedIam) -> Result<IamDifferences, Fatal> {
-        self.client.submit(
-            "POST",
-            &format!("/v1/import/iam/{}", encoded(self.id)),
-            imported,
-        )
+        self.client
+            .submit(routes::RecordImportedIam::new(self.id), imported)
     }
 
     fn call(&self, operation: &str, parameters: &Value) -> Result<Value, Fatal> {

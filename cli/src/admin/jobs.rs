@@ -6,8 +6,8 @@ mod text;
 mod waiting;
 
 use cairn_api::jobs::{Job, JobList, NewJob, ReportDestination};
+use cairn_api::routes::{self, SteerJob};
 use cairn_api::states::JobState;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 pub(crate) use self::dry_run::dry_run;
@@ -17,14 +17,13 @@ pub(crate) use self::text::progress;
 pub(crate) use self::waiting::{poll, wait};
 use super::{Client, usage};
 use crate::args::{JobArgs, JobCommand, Keys, Location, Operation, Versions, WaitArgs, Waiting};
-use crate::client::read;
 use crate::{Fatal, console};
 
 pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
     match command {
         JobCommand::Submit(args) => submit(client, args.operation),
         JobCommand::List { system } => {
-            let list = client.fetch(&format!("/v1/jobs?system={system}"))?;
+            let list = client.request(routes::ListJobs::new().system(system))?;
             console::report(&list, print_list);
             Ok(())
         }
@@ -33,14 +32,15 @@ pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
             failures,
             waiting,
         } => show(client, &name, failures, waiting),
-        JobCommand::Pause { name } => steer(client, &name, "/pause"),
+        JobCommand::Pause { name } => steer(client, SteerJob::new(&name, "pause")),
         JobCommand::Resume { name, waiting } if waiting.waits(Waiting::NoWait) => {
-            client.call("POST", &path(&name, "/resume"), Vec::new())?;
+            client.request(SteerJob::new(&name, "resume"))?;
             conclude(client, &wait(client, &name, progress)?)
         }
-        JobCommand::Resume { name, .. } => steer(client, &name, "/resume"),
-        JobCommand::Cancel { name, force: true } => steer(client, &name, "/cancel?force=true"),
-        JobCommand::Cancel { name, force: false } => steer(client, &name, "/cancel"),
+        JobCommand::Resume { name, .. } => steer(client, SteerJob::new(&name, "resume")),
+        JobCommand::Cancel { name, force } => {
+            steer(client, SteerJob::new(&name, "cancel").force(force))
+        }
     }
 }
 
@@ -79,17 +79,12 @@ fn is_piped() -> bool {
     !console::is_for_people() && !console::is_json()
 }
 
-fn path(name: &str, rest: &str) -> String {
-    let name = utf8_percent_encode(name, NON_ALPHANUMERIC);
-    format!("/v1/jobs/{name}{rest}")
-}
-
 fn find(client: &Client, name: &str) -> Result<Job, Fatal> {
-    client.fetch(&path(name, ""))
+    client.request(routes::ShowJob::new(name))
 }
 
-fn steer(client: &Client, name: &str, change: &str) -> Result<(), Fatal> {
-    let job: Job = read(&client.call("POST", &path(name, change), Vec::new())?)?;
+fn steer(client: &Client, route: SteerJob) -> Result<(), Fatal> {
+    let job = client.request(route)?;
     console::report(&job, |job| console::line(text::line(job)));
     Ok(())
 }
@@ -132,7 +127,7 @@ fn submit(client: &Client, operation: Operation) -> Result<(), Fatal> {
     if kind == "delete" && is_whole && console::is_attended() {
         check_intent(client, &args.objects.bucket)?;
     }
-    let job: Job = client.submit("POST", "/v1/jobs", &job)?;
+    let job = client.submit(routes::SubmitJob, &job)?;
     if !args.waiting.waits(Waiting::NoWait) {
         return attend(client, &job, false);
     }

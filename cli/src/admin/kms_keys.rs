@@ -1,12 +1,12 @@
 //! `cairn admin kms-key`, and the part of `cairn admin key` that manages KMS keys.
 
 use cairn_api::kms_keys::{KmsKey, KmsKeyAction, KmsKeyChange, KmsKeys, NewKmsKey};
+use cairn_api::routes;
 
 use super::Client;
 use crate::args::{KmsKeyCommand, KmsKeysCommand};
 use crate::{Fatal, console};
 
-const KEYS: &str = "/v1/keys";
 const HEADINGS: [&str; 4] = ["key", "status", "version", "rotated"];
 
 pub(super) fn run(client: &Client, command: &KmsKeysCommand) -> Result<(), Fatal> {
@@ -20,16 +20,15 @@ pub(super) fn run(client: &Client, command: &KmsKeysCommand) -> Result<(), Fatal
 pub(super) fn run_one(client: &Client, command: &KmsKeyCommand) -> Result<(), Fatal> {
     let change = |id: &str, change, after_days| {
         client.submit(
-            "POST",
-            &format!("{KEYS}/{id}"),
+            routes::ChangeKey::new(id),
             &KmsKeyChange { change, after_days },
         )
     };
     let key = match command {
         KmsKeyCommand::Create(key) => {
-            client.submit("POST", KEYS, &NewKmsKey { id: key.id.clone() })
+            client.submit(routes::CreateKey, &NewKmsKey { id: key.id.clone() })
         }
-        KmsKeyCommand::Show(key) => client.fetch(&format!("{KEYS}/{}", key.id)),
+        KmsKeyCommand::Show(key) => client.request(routes::ShowKey::new(&key.id)),
         KmsKeyCommand::Rotate(key) => change(&key.id, KmsKeyAction::Rotate, None),
         KmsKeyCommand::Disable(key) => change(&key.id, KmsKeyAction::Disable, None),
         KmsKeyCommand::Enable(key) => change(&key.id, KmsKeyAction::Enable, None),
@@ -50,7 +49,7 @@ pub(super) fn run_one(client: &Client, command: &KmsKeyCommand) -> Result<(), Fa
 }
 
 pub(super) fn list(client: &Client) -> Result<(), Fatal> {
-    console::report(&client.fetch(KEYS)?, |all: &KmsKeys| {
+    console::report(&client.request(routes::ListKeys)?, |all: &KmsKeys| {
         console::table(&HEADINGS, "There are no KMS keys.");
         all.keys.iter().for_each(print);
     });

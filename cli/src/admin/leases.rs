@@ -1,10 +1,11 @@
 //! `cairn admin lease`: the chunks that were uploaded and belong to no object yet.
 
-use cairn_api::usage::{EndedLeases, Usage};
+use cairn_api::routes;
+use cairn_api::usage::EndedLeases;
 use serde_json::json;
 
 use super::Client;
-use super::usage::{encoded, for_all, read};
+use super::usage::{QuotaHolder, for_all};
 use crate::args::{LeaseCommand, SizeArgs};
 use crate::{Fatal, console};
 
@@ -23,7 +24,7 @@ pub(super) fn run(client: &Client, command: LeaseCommand) -> Result<(), Fatal> {
 
 fn list(client: &Client, sizes: SizeArgs) -> Result<(), Fatal> {
     console::table(&["account", "leased"], "There are no accounts.");
-    for_all(client, "accounts", |usage| {
+    for_all(client, QuotaHolder::Account, |usage| {
         let row = json!({ "account": usage.account, "leased_bytes": usage.leased_bytes });
         console::report(&row, |_| {
             let leased = sizes.with_unit(usage.leased_bytes);
@@ -33,7 +34,7 @@ fn list(client: &Client, sizes: SizeArgs) -> Result<(), Fatal> {
 }
 
 fn confirm(client: &Client, account: &str) -> Result<(), Fatal> {
-    let usage: Usage = client.fetch(&format!("/v1/accounts/{}/usage", encoded(account)))?;
+    let usage = client.request(routes::AccountUsage::new(account))?;
     console::notice(format_args!(
         "The account {account} has {} in leased chunks. If its target leases end, interrupted uploads \
          start from the beginning, and running uploads send their chunks again or fail. No object is deleted.",
@@ -52,16 +53,16 @@ fn end(client: &Client, account: &str) -> Result<(), Fatal> {
     let mut from = String::new();
     let mut ended = 0;
     let last = loop {
-        let path = format!("/v1/accounts/{}/leases?from={from}", encoded(account));
-        let answer = client.call("DELETE", &path, Vec::new()).inspect_err(|_| {
+        let route = routes::EndTargetLeases::new(account).from(&from);
+        let step = client.request(route).inspect_err(|_| {
             if !from.is_empty() {
                 console::notice("Only some of the target leases have ended. Repeat the command.");
             }
         })?;
-        let step: EndedLeases = read(&answer)?;
+
         ended += step.ended;
         match &step.next {
-            Some(next) => from = encoded(next),
+            Some(next) => from.clone_from(next),
             None => break step,
         }
     };

@@ -1,9 +1,9 @@
 //! `cairn admin limit`.
 
 use cairn_api::accounts::{NewRateLimit, RateLimit, RateLimits};
+use cairn_api::routes;
 
 use super::Client;
-use super::usage::encoded;
 use crate::args::{LimitCommand, SizeArgs};
 use crate::{Fatal, console};
 
@@ -11,15 +11,18 @@ pub(super) fn run(client: &Client, command: LimitCommand) -> Result<(), Fatal> {
     console::columns(&["applies to", "requests", "bandwidth"]);
     match command {
         LimitCommand::Show { account, sizes } => {
-            console::report(&client.fetch(&path(&account))?, |found: &RateLimits| {
-                if found.limits.is_empty() {
-                    console::line(console::either(
-                        "The account has no rate limits.",
-                        "no limits",
-                    ));
-                }
-                found.limits.iter().for_each(|limit| print(limit, sizes));
-            });
+            console::report(
+                &client.request(routes::RateLimits::new(&account))?,
+                |found: &RateLimits| {
+                    if found.limits.is_empty() {
+                        console::line(console::either(
+                            "The account has no rate limits.",
+                            "no limits",
+                        ));
+                    }
+                    found.limits.iter().for_each(|limit| print(limit, sizes));
+                },
+            );
         }
         LimitCommand::Set(args) => {
             let new = NewRateLimit {
@@ -27,7 +30,7 @@ pub(super) fn run(client: &Client, command: LimitCommand) -> Result<(), Fatal> {
                 requests_per_second: args.requests,
                 bytes_per_second: args.bytes,
             };
-            let limit = client.submit("PUT", &path(&args.account), &new)?;
+            let limit = client.submit(routes::SetRateLimit::new(&args.account), &new)?;
             console::report(&limit, |limit| print(limit, SizeArgs::default()));
         }
         LimitCommand::Clear {
@@ -38,15 +41,11 @@ pub(super) fn run(client: &Client, command: LimitCommand) -> Result<(), Fatal> {
                 access_key,
                 ..NewRateLimit::default()
             };
-            let limit: RateLimit = client.submit("PUT", &path(&account), &none)?;
+            let limit = client.submit(routes::SetRateLimit::new(&account), &none)?;
             console::report(&limit, |_| console::line("removed"));
         }
     }
     Ok(())
-}
-
-fn path(account: &str) -> String {
-    format!("/v1/limits/{}", encoded(account))
 }
 
 fn print(limit: &RateLimit, sizes: SizeArgs) {

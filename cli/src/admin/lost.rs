@@ -1,7 +1,7 @@
 //! `cairn admin lost`.
 
-use cairn_api::repair::{LostObject, LostPage};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use cairn_api::repair::LostObject;
+use cairn_api::routes;
 
 use super::Client;
 use crate::Fatal;
@@ -22,10 +22,7 @@ fn line(object: &LostObject) -> String {
 
 /// Prints the objects page by page.
 pub(super) fn run(client: &Client, args: &LostArgs) -> Result<(), Fatal> {
-    let fetch = |after: &str| {
-        let after = utf8_percent_encode(after, NON_ALPHANUMERIC);
-        client.fetch::<LostPage>(&format!("/v1/lost?after={after}"))
-    };
+    let fetch = |after: &str| client.request(routes::LostObjects::new().after(after));
     let (mut lost, mut checked, mut unavailable) = (0_u64, 0, 0);
     let mut page = fetch(args.after.as_deref().unwrap_or_default())?;
     for pages in 1_u64.. {

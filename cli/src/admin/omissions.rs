@@ -1,7 +1,7 @@
 //! `cairn admin omission`, and the end of every command that can leave something behind.
 
 use cairn_api::imports::{AcceptedOmissions, FoundOmissions, Omission, OmissionKind, OmissionList};
-use cairn_api::jobs::Job;
+use cairn_api::routes;
 use cairn_api::states::JobState;
 use serde_json::json;
 
@@ -10,23 +10,18 @@ use crate::Fatal;
 use crate::args::OmissionCommand;
 use crate::console::{self, printable};
 
-const PATH: &str = "/v1/import/omissions";
 /// The entries that the end of an import shows.
 const SHOWN_MAX: usize = 30;
 
 pub(super) fn run(client: &Client, command: OmissionCommand) -> Result<(), Fatal> {
     let list: OmissionList = match command {
-        OmissionCommand::List => client.fetch(PATH)?,
+        OmissionCommand::List => client.request(routes::Omissions)?,
         OmissionCommand::Accept { mut ids, all } => {
             if all {
                 let open = fetch(client)?.into_iter().filter(Omission::is_open);
                 ids.extend(open.map(|entry| entry.id));
             }
-            client.submit(
-                "POST",
-                &format!("{PATH}/accept"),
-                &AcceptedOmissions { ids },
-            )?
+            client.submit(routes::AcceptOmissions, &AcceptedOmissions { ids })?
         }
     };
     console::report(&list, |list| {
@@ -62,12 +57,12 @@ pub(super) fn lines(entries: &[Omission]) -> Vec<String> {
 
 /// Returns the whole list.
 pub(super) fn fetch(client: &Client) -> Result<Vec<Omission>, Fatal> {
-    Ok(client.fetch::<OmissionList>(PATH)?.omissions)
+    Ok(client.request(routes::Omissions)?.omissions)
 }
 
 /// Stores what a command has found. Returns the entries with their states.
 pub(super) fn record(client: &Client, found: FoundOmissions) -> Result<Vec<Omission>, Fatal> {
-    match client.submit::<OmissionList>("POST", PATH, &found) {
+    match client.submit(routes::RecordOmissions, &found) {
         // The caller may only administer accounts.
         Err(error) if error.has_code("AccessDenied") => {
             console::notice(format_args!(
@@ -99,7 +94,7 @@ pub(super) fn unlisted(job: &str, failures: u64, entries: &[Omission]) -> Option
 /// Follows an import. The job may have failures if the operator has accepted all of them.
 pub(super) fn follow(client: &Client, name: &str) -> Result<(), Fatal> {
     let ended = super::jobs::follow(client, name);
-    let job: Job = client.fetch(&format!("/v1/jobs/{}", super::usage::encoded(name)))?;
+    let job = client.request(routes::ShowJob::new(name))?;
     if job.status != JobState::Done {
         return ended;
     }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cairn_api::cluster::Cluster;
 use cairn_api::names::PartNames;
+use cairn_api::routes;
 
 use super::Client;
 use crate::Fatal;
@@ -12,7 +12,7 @@ pub(super) fn node(client: &Client, given: &str) -> Result<String, Fatal> {
     if is_id(given, 16) || given == "self" {
         return Ok(given.to_owned());
     }
-    let cluster: Cluster = client.fetch("/v1/cluster")?;
+    let cluster = client.request(routes::Cluster)?.cluster;
     let at_address: Vec<_> = cluster
         .nodes
         .iter()
@@ -29,7 +29,7 @@ pub(super) fn disk(client: &Client, given: &str) -> Result<String, Fatal> {
         return Ok(given.to_owned());
     }
     find(
-        PartNames::of(&client.fetch("/v1/cluster")?).disks,
+        PartNames::of(&client.request(routes::Cluster)?.cluster).disks,
         given.trim_end_matches('/'),
         "disk",
     )

@@ -4,21 +4,15 @@ use std::collections::BTreeSet;
 
 use cairn_api::caller::Person;
 use cairn_api::providers::{
-    ClaimMapping, ClaimMappings, DeletedPersonalKey, NewClaimMapping, PersonalKey, PersonalKeys,
-    Revocation, Revoked,
+    ClaimMapping, ClaimMappings, NewClaimMapping, PersonalKey, PersonalKeys, Revocation, Revoked,
 };
+use cairn_api::routes;
 use cairn_api::states::PersonalKeyState;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::Client;
 use crate::Fatal;
 use crate::args::ProviderCommand;
-use crate::client::read;
 use crate::console::{self, printable};
-
-const MAPPINGS: &str = "/v1/claim-mappings";
-const KEYS: &str = "/v1/personal-keys";
-const REVOCATIONS: &str = "/v1/revocations";
 
 /// The server stores a DN in lower case, and without blanks around its commas.
 fn has_subject(person: &Person, typed: &str) -> bool {
@@ -30,7 +24,9 @@ fn has_subject(person: &Person, typed: &str) -> bool {
 
 pub(super) fn run(client: &Client, command: ProviderCommand) -> Result<(), Fatal> {
     match command {
-        ProviderCommand::List => console::report(&client.fetch(MAPPINGS)?, print_mappings),
+        ProviderCommand::List => {
+            console::report(&client.request(routes::ClaimMappings)?, print_mappings)
+        }
         ProviderCommand::Map {
             issuer,
             claim,
@@ -43,12 +39,11 @@ pub(super) fn run(client: &Client, command: ProviderCommand) -> Result<(), Fatal
                 prefix,
                 client_ids: clients,
             };
-            console::report(&client.submit("PUT", MAPPINGS, &mapping)?, print_mappings);
+            console::report(&client.submit(routes::MapClaim, &mapping)?, print_mappings);
         }
         ProviderCommand::Unmap { issuer } => {
-            let issuer = utf8_percent_encode(&issuer, NON_ALPHANUMERIC);
-            let left = client.call("DELETE", &format!("{MAPPINGS}?issuer={issuer}"), Vec::new())?;
-            console::report(&read(&left)?, |_: &ClaimMappings| console::line("removed"));
+            let left = client.request(routes::UnmapClaim::new().issuer(&issuer))?;
+            console::report(&left, |_| console::line("removed"));
         }
         ProviderCommand::Keys => console::report(&keys(client)?, |all| print_keys(&all.keys)),
         ProviderCommand::Revoke {
@@ -63,13 +58,12 @@ pub(super) fn run(client: &Client, command: ProviderCommand) -> Result<(), Fatal
 }
 
 fn keys(client: &Client) -> Result<PersonalKeys, Fatal> {
-    client.fetch(&format!("{KEYS}?all=true"))
+    client.request(routes::PersonalKeys::new().all(true))
 }
 
 fn revoke(client: &Client, access_key: &str) -> Result<(), Fatal> {
-    let encoded = utf8_percent_encode(access_key, NON_ALPHANUMERIC);
-    let deleted = client.call("DELETE", &format!("{KEYS}/{encoded}"), Vec::new())?;
-    console::report(&read(&deleted)?, |deleted: &DeletedPersonalKey| {
+    let deleted = client.request(routes::DeletePersonalKey::new(access_key))?;
+    console::report(&deleted, |deleted| {
         console::line(format_args!("{}\tdeleted", printable(&deleted.access_key)));
     });
     Ok(())
@@ -98,7 +92,7 @@ fn revoke_all(client: &Client, subject: &str) -> Result<(), Fatal> {
     let revocation = Revocation {
         subject: subject.to_owned(),
     };
-    let ended = client.submit::<Revoked>("POST", REVOCATIONS, &revocation);
+    let ended = client.submit(routes::RevokePerson, &revocation);
     own.iter()
         .try_for_each(|key| revoke(client, &key.access_key))?;
     let revoked =

@@ -3,6 +3,8 @@
 use std::io::Read as _;
 use std::path::Path;
 
+use cairn_api::route::Route;
+use cairn_api::routes;
 use cairn_model::limits::PROOF_LEN_MAX;
 use cairn_objects::VersionId;
 use cairn_tlog::audit::CLUSTER;
@@ -11,7 +13,6 @@ use cairn_transfer::{HeaderList, ObjectName, StoreAnswer, WantedAttributes};
 use serde_json::json;
 
 use super::Client;
-use super::usage::encoded;
 use crate::args::{AdminArgs, GetReceiptArgs, ReceiptCommand, SaltArgs};
 use crate::log_files::{LogFolder, read_statement};
 use crate::{Fatal, console, cp};
@@ -48,7 +49,7 @@ fn print_salt(client: &Client, args: &SaltArgs) -> Result<(), Fatal> {
     path.extend(
         args.version_id
             .as_deref()
-            .map(|id| format!("?versionId={}", encoded(id))),
+            .map(|id| format!("?versionId={}", cairn_transfer::escaped(id))),
     );
     let wanted = WantedAttributes {
         customer_key: args
@@ -91,23 +92,20 @@ fn from_store(
     get: &GetReceiptArgs,
     earlier: Option<&Head>,
 ) -> Result<Receipt, Fatal> {
-    let parameters = [
-        ("bucket", get.log.bucket.clone()),
-        ("cluster", get.log.cluster.then(|| "true".to_owned())),
-        ("position", get.position.clone()),
-        ("key", get.key.clone()),
-        ("version", get.version_id.clone()),
-        ("extends", earlier.map(|head| head.size.to_string())),
-        ("log", earlier.map(|head| head.origin.clone())),
-    ];
-    let given = parameters
-        .into_iter()
-        .filter_map(|(name, value)| Some(format!("{name}={}&", encoded(&value?))));
-    let (query, mut left): (String, _) = (given.collect(), get.wait);
+    let route = routes::Receipt::new()
+        .with(get.log.bucket.as_deref(), routes::Receipt::bucket)
+        .with(get.log.cluster.then_some(true), routes::Receipt::cluster)
+        .with(get.position.as_deref(), routes::Receipt::position)
+        .with(get.key.as_deref(), routes::Receipt::key)
+        .with(get.version_id.as_deref(), routes::Receipt::version)
+        .with(earlier, |route, head| {
+            route.extends(head.size).log(&head.origin)
+        });
+    let mut left = get.wait;
     let answer = loop {
         let wait = left.min(WAIT_AT_ONCE);
         left -= wait;
-        match client.download(&format!("/v1/receipts?{query}wait={wait}")) {
+        match client.download(route.clone().wait(wait)) {
             Err(error) if left != 0 && error.has_code("ReceiptPending") => {}
             answer => break answer?,
         }

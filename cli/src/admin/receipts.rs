@@ -2,25 +2,16 @@
 
 use cairn_api::receipts::{
     AllReceiptLogs, EraseEntries, LogReport, LogSettings, NewWitness, ReceiptLogs, ResumeLog,
-    TrustLog, WitnessReport, WitnessedLog, Witnesses,
+    TrustLog, WitnessedLog, Witnesses,
 };
+use cairn_api::routes;
 use cairn_host::text;
 
 use super::Client;
-use super::usage::{encoded, read};
 use crate::Fatal;
-use crate::args::{LogArgs, ReceiptsCommand, WitnessCommand};
+use crate::args::{ReceiptsCommand, WitnessCommand};
 use crate::console::{self, printable};
 use crate::log_files::read_statement;
-
-const WITNESSES: &str = "/v1/receipts/witnesses";
-
-fn path(log: &LogArgs) -> String {
-    match &log.bucket {
-        Some(bucket) => format!("/v1/buckets/{}/receipts", encoded(bucket)),
-        None => "/v1/cluster/receipts".to_owned(),
-    }
-}
 
 pub(super) fn run(client: &Client, command: ReceiptsCommand) -> Result<(), Fatal> {
     match command {
@@ -35,33 +26,45 @@ pub(super) fn run(client: &Client, command: ReceiptsCommand) -> Result<(), Fatal
                 every_seconds: every,
                 keep_days: keep,
             };
-            console::report(&client.submit("PUT", &path(&log), &settings)?, show_key);
+            let logs = match &log.bucket {
+                Some(bucket) => client.submit(routes::EnableReceipts::new(bucket), &settings)?,
+                None => client.submit(routes::EnableReceiptsOfCluster, &settings)?,
+            };
+            console::report(&logs, show_key);
         }
-        ReceiptsCommand::Show(log) => console::report(&client.fetch(&path(&log))?, show),
-        ReceiptsCommand::List => console::report(&client.fetch("/v1/receipts/logs")?, list),
+        ReceiptsCommand::Show(log) => {
+            let logs = match &log.bucket {
+                Some(bucket) => client.request(routes::ReceiptLogs::new(bucket))?,
+                None => client.request(routes::ReceiptLogsOfCluster)?,
+            };
+            console::report(&logs, show);
+        }
+        ReceiptsCommand::List => console::report(&client.request(routes::AllReceiptLogs)?, list),
         ReceiptsCommand::Disable(log) => {
-            console::report(
-                &read(&client.call("DELETE", &path(&log), Vec::new())?)?,
-                show,
-            );
+            let logs = match &log.bucket {
+                Some(bucket) => client.request(routes::DisableReceipts::new(bucket))?,
+                None => client.request(routes::DisableReceiptsOfCluster)?,
+            };
+            console::report(&logs, show);
         }
         ReceiptsCommand::Erase { bucket, key } => {
-            let path = format!("/v1/buckets/{}/receipts/erase", encoded(&bucket));
-            console::report(&client.submit("POST", &path, &EraseEntries { key })?, show);
+            let route = routes::EraseEntries::new(&bucket);
+            console::report(&client.submit(route, &EraseEntries { key })?, show);
         }
         ReceiptsCommand::Resume { log, checkpoint } => {
             let given = checkpoint.as_deref().map(read_statement).transpose()?;
             let checkpoint = given.map(|given| given.checkpoint().to_string());
-            let path = path(&log) + "/resume";
-            console::report(
-                &client.submit("POST", &path, &ResumeLog { checkpoint })?,
-                show_key,
-            );
+            let request = ResumeLog { checkpoint };
+            let logs = match &log.bucket {
+                Some(bucket) => client.submit(routes::ResumeReceipts::new(bucket), &request)?,
+                None => client.submit(routes::ResumeReceiptsOfCluster, &request)?,
+            };
+            console::report(&logs, show_key);
         }
         ReceiptsCommand::Witnesses { policy } => {
             let chosen: Witnesses = match policy.as_deref().map(text::read).transpose()? {
-                Some(policy) => client.submit("PUT", WITNESSES, &Witnesses { policy })?,
-                None => client.fetch(WITNESSES)?,
+                Some(policy) => client.submit(routes::ChooseWitnesses, &Witnesses { policy })?,
+                None => client.request(routes::Witnesses)?,
             };
             console::report(&chosen, |chosen| console::line(chosen.policy.trim_end()));
         }
@@ -126,18 +129,18 @@ pub(super) fn witness(client: &Client, command: &WitnessCommand) -> Result<(), F
         |log: &WitnessedLog| console::line(format_args!("log\t{}\t{}", log.entries, log.key));
     let trust = |key: &str, trusted: bool| -> Result<WitnessedLog, Fatal> {
         let key = key.to_owned();
-        client.submit("POST", "/v1/witness/logs", &TrustLog { key, trusted })
+        client.submit(routes::TrustLog, &TrustLog { key, trusted })
     };
     match command {
         WitnessCommand::Enable { name } => {
             let new = NewWitness { name: name.clone() };
-            let report: WitnessReport = client.submit("PUT", "/v1/witness", &new)?;
+            let report = client.submit(routes::EnableWitness, &new)?;
             console::report(&report, |report| {
                 console::line(report.key.as_deref().unwrap_or_default())
             });
         }
         WitnessCommand::Show => {
-            let report: WitnessReport = client.fetch("/v1/witness")?;
+            let report = client.request(routes::Witness)?;
             let none = "none: the witness signs nothing until `cairn admin witness enable`";
             console::report(&report, |report| {
                 console::line(format_args!(

@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use cairn_api::repair::{
     Maintenance, NewMaintenance, NewRepairSettings, OfflineDisk, Protection, Repair, RepairSettings,
 };
+use cairn_api::routes;
 use cairn_placement::amounts::{duration, rate, size};
-use serde_json::Value;
 
 use super::cluster::print_status;
 use super::{Client, jobs};
@@ -18,16 +18,14 @@ use crate::status::parts::work_left;
 /// Changes the settings that are given, and shows the state.
 pub(super) fn run(client: &Client, args: &RepairArgs) -> Result<(), Fatal> {
     let answer = if args.rate.is_none() && args.deadline.is_none() && args.begin_after.is_none() {
-        client.call("GET", "/v1/repair", Vec::new())?
+        client.request_text(routes::Repair)?
     } else {
         let settings = NewRepairSettings {
             rate: args.rate.clone(),
             deadline: args.deadline.clone(),
             begin_after: args.begin_after.clone(),
         };
-        client
-            .submit::<Value>("PUT", "/v1/repair", &settings)?
-            .to_string()
+        client.submit_for_text(routes::ChangeRepair, &settings)?
     };
     print_status(&answer, lines)
 }
@@ -35,14 +33,15 @@ pub(super) fn run(client: &Client, args: &RepairArgs) -> Result<(), Fatal> {
 /// Announces or ends the maintenance of a node, and shows the state.
 pub(super) fn maintenance(client: &Client, args: &MaintenanceArgs) -> Result<(), Fatal> {
     let id = super::part_ids::node(client, &args.id)?;
-    let path = format!("/v1/nodes/{id}/maintenance");
+
     let answer = if args.end {
-        client.call("DELETE", &path, Vec::new())?
+        client.request_text(routes::EndMaintenance::new(&id))?
     } else {
         let duration = Some(args.seconds.to_string());
-        client
-            .submit::<Value>("PUT", &path, &NewMaintenance { duration })?
-            .to_string()
+        client.submit_for_text(
+            routes::BeginMaintenance::new(&id),
+            &NewMaintenance { duration },
+        )?
     };
     print_status(&answer, lines)
 }
@@ -53,7 +52,7 @@ pub(super) fn await_recoding(client: &Client, waiting: WaitArgs) -> Result<(), F
         return Ok(());
     }
     jobs::poll(|| {
-        let repair: Repair = client.fetch("/v1/repair")?;
+        let repair = client.request(routes::Repair)?;
         Ok(if repair.recoding || repair.counting {
             ControlFlow::Continue(progress(&repair))
         } else {
@@ -212,7 +211,7 @@ mod tests {
     use super::*;
 
     /// The state of an empty store, with these members changed.
-    fn state(changes: Value) -> Repair {
+    fn state(changes: serde_json::Value) -> Repair {
         let mut answer = json!(Repair::default());
         for (name, value) in changes.as_object().unwrap() {
             answer[name] = value.clone();

@@ -4,17 +4,14 @@ mod verify;
 
 use std::ops::ControlFlow;
 
-use cairn_api::replication::{FailurePage, PassPurpose, PassReport, RuleReport, RuleReports};
+use cairn_api::replication::{PassPurpose, PassReport, RuleReport, RuleReports};
+use cairn_api::route::{EmptyObject, NoContent, Route};
+use cairn_api::routes;
 
-use super::usage::encoded;
 use super::{Client, jobs, targets};
 use crate::Fatal;
 use crate::args::{ReplicationCommand, SizeArgs, WaitArgs, Waiting};
 use crate::console::{self, printable};
-
-fn path(bucket: &str, rest: &str) -> String {
-    format!("/v1/buckets/{}/replication{rest}", encoded(bucket))
-}
 
 pub(super) fn run(client: &Client, command: Option<ReplicationCommand>) -> Result<(), Fatal> {
     let show_all = ReplicationCommand::Show {
@@ -23,23 +20,25 @@ pub(super) fn run(client: &Client, command: Option<ReplicationCommand>) -> Resul
     };
     match command.unwrap_or(show_all) {
         ReplicationCommand::Show { bucket, sizes } => {
-            let path =
-                bucket.map_or_else(|| "/v1/replication".to_owned(), |bucket| path(&bucket, ""));
-            print(&client.fetch(&path)?, sizes);
+            let all = match bucket {
+                Some(bucket) => rules(client, &bucket)?,
+                None => client.request(routes::Replication)?,
+            };
+            print(&all, sizes);
             Ok(())
         }
         ReplicationCommand::Failures { bucket } => failures(client, &bucket),
         ReplicationCommand::Retry { bucket, waiting } => ask(
             client,
             &bucket,
-            "/retry",
+            routes::RetryReplication::new(&bucket),
             "The failures are repeated.",
             waiting,
         ),
         ReplicationCommand::CopyExisting { bucket, waiting } => ask(
             client,
             &bucket,
-            "/existing",
+            routes::ReplicateExisting::new(&bucket),
             "The existing objects are copied.",
             waiting,
         ),
@@ -49,14 +48,14 @@ pub(super) fn run(client: &Client, command: Option<ReplicationCommand>) -> Resul
 }
 
 fn rules(client: &Client, bucket: &str) -> Result<RuleReports, Fatal> {
-    client.fetch(&path(bucket, ""))
+    client.request(routes::BucketReplication::new(bucket))
 }
 
 /// Asks the destinations of a bucket for more work.
 fn ask(
     client: &Client,
     bucket: &str,
-    route: &str,
+    route: impl Route<Request = NoContent, Response = EmptyObject>,
     begun: &str,
     waiting: WaitArgs,
 ) -> Result<(), Fatal> {
@@ -70,7 +69,7 @@ fn ask(
         let why = "the server runs an older release, which does not report when this work ends";
         return Err(Fatal::new("--wait", why));
     }
-    client.call("POST", &path(bucket, route), Vec::new())?;
+    client.request(route)?;
     if !waits {
         return leave(client, bucket, begun);
     }
@@ -203,9 +202,9 @@ fn failures(client: &Client, bucket: &str) -> Result<(), Fatal> {
         &["destination", "key", "version", "time", "code", "message"],
         "No object has failed to replicate.",
     );
-    let mut rest = "/failures".to_owned();
+    let mut route = routes::ReplicationFailures::new(bucket);
     loop {
-        let page: FailurePage = client.fetch(&path(bucket, &rest))?;
+        let page = client.request(route)?;
         for failure in &page.failures {
             console::report(failure, |one| {
                 console::line(format_args!(
@@ -220,7 +219,7 @@ fn failures(client: &Client, bucket: &str) -> Result<(), Fatal> {
             });
         }
         match page.next {
-            Some(next) => rest = format!("/failures?after={next}"),
+            Some(next) => route = routes::ReplicationFailures::new(bucket).after(&next),
             None => return Ok(()),
         }
     }

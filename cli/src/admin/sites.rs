@@ -7,13 +7,13 @@ mod unreadable;
 
 use std::ops::ControlFlow;
 
+use cairn_api::routes;
 use cairn_api::sites::{
-    Bandwidth, BucketOptions, ConflictPage, DefaultsChange, ListedConflict, NewSite, OptionsChange,
-    PeerReport, Policy, Report, ShareRequest, SiteToken, State,
+    Bandwidth, BucketOptions, DefaultsChange, ListedConflict, NewSite, OptionsChange, PeerReport,
+    Policy, Report, ShareRequest, State,
 };
 use cairn_placement::amounts::size;
 
-use super::usage::{encoded, read};
 use super::{Client, jobs};
 use crate::Fatal;
 use crate::args::{
@@ -21,15 +21,10 @@ use crate::args::{
 };
 use crate::console::{self, printable};
 
-fn of_bucket(bucket: &str, rest: &str) -> String {
-    format!("/v1/buckets/{}/{rest}", encoded(bucket))
-}
-
 /// Runs one command.
 pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
     args.format.select();
     let client = Client::new(&args.store)?;
-    let of_site = |site: &str| format!("/v1/sites/{}", encoded(site));
     match args.command {
         SiteCommand::Token {
             name,
@@ -45,18 +40,17 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
                 versioning: buckets.versioning,
             };
             console::restrict_output()?;
-            let token: SiteToken = client.submit("POST", "/v1/site/token", &site)?;
+            let token = client.submit(routes::SiteToken, &site)?;
             console::report(&token, |token| console::line(&token.token));
         }
         SiteCommand::Share { bucket, waiting } => show(&share(&client, bucket, waiting)?),
         SiteCommand::Defaults { versioning, local } => return defaults(&client, versioning, local),
         SiteCommand::Join(args) => return joining::join(&client, args),
         SiteCommand::Leave { force } => return joining::leave(&client, force),
-        SiteCommand::List => show(&client.fetch("/v1/sites")?),
+        SiteCommand::List => show(&client.request(routes::Sites)?),
         SiteCommand::Remove { site, force } => {
-            let path = format!("{}?force={force}", of_site(&site));
-            let before: Report = client.fetch("/v1/sites")?;
-            let mut after: Report = read(&client.call("DELETE", &path, Vec::new())?)?;
+            let before = client.request(routes::Sites)?;
+            let mut after = client.request(routes::RemoveSite::new(&site).force(force))?;
             // The owed versions of this site follow below.
             after.lost.clone_from(&before.lost);
             show(&after);
@@ -67,7 +61,7 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
                 addresses,
                 ..NewSite::default()
             };
-            show(&client.submit("PUT", &of_site(&site), &request)?);
+            show(&client.submit(routes::RelocateSite::new(&site), &request)?);
         }
         SiteCommand::Compare {
             buckets,
@@ -79,10 +73,8 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
         SiteCommand::Options(args) => return options(&client, args),
         SiteCommand::Bandwidth { limit, schedule } => {
             let bandwidth = match limit {
-                Some(_) => {
-                    client.submit("PUT", "/v1/site/bandwidth", &Bandwidth { limit, schedule })?
-                }
-                None => client.fetch::<Report>("/v1/sites")?.bandwidth,
+                Some(_) => client.submit(routes::LimitSite, &Bandwidth { limit, schedule })?,
+                None => client.request(routes::Sites)?.bandwidth,
             };
             console::report(&bandwidth, print_bandwidth);
         }
@@ -101,7 +93,7 @@ fn print_bandwidth(bandwidth: &Bandwidth) {
 
 fn share(client: &Client, bucket: String, waiting: WaitArgs) -> Result<Report, Fatal> {
     let request = ShareRequest { bucket };
-    let report = client.submit("POST", "/v1/site/share", &request)?;
+    let report = client.submit(routes::ShareBucket, &request)?;
     if !waiting.waits(Waiting::NoWait) {
         return Ok(report);
     }
@@ -113,7 +105,7 @@ fn share(client: &Client, bucket: String, waiting: WaitArgs) -> Result<Report, F
 /// Shows the transfers from the other sites for as long as `is_busy` holds, and returns the last status.
 fn wait_while(client: &Client, is_busy: impl Fn(&Report) -> bool) -> Result<Report, Fatal> {
     jobs::poll(|| {
-        let report: Report = client.fetch("/v1/sites")?;
+        let report = client.request(routes::Sites)?;
         Ok(if is_busy(&report) {
             ControlFlow::Continue(progress(&report))
         } else {
@@ -145,12 +137,11 @@ fn progress(report: &Report) -> String {
 fn defaults(client: &Client, versioning: Option<bool>, local: Option<bool>) -> Result<(), Fatal> {
     let report: Report = if versioning.or(local).is_some() {
         client.submit(
-            "PUT",
-            "/v1/site/defaults",
+            routes::ChangeSiteDefaults,
             &DefaultsChange { versioning, local },
         )?
     } else {
-        client.fetch("/v1/sites")?
+        client.request(routes::Sites)?
     };
     let new = report
         .new_buckets
@@ -313,8 +304,7 @@ fn line_of(peer: &PeerReport) -> String {
 fn conflicts(client: &Client, bucket: &str) -> Result<(), Fatal> {
     let mut next = Some(String::new());
     while let Some(after) = next {
-        let page: ConflictPage =
-            client.fetch(&of_bucket(bucket, &format!("conflicts?after={after}")))?;
+        let page = client.request(routes::BucketConflicts::new(bucket).after(&after))?;
         if after.is_empty() {
             console::table(
                 &[
@@ -351,16 +341,14 @@ fn print_conflict(conflict: &ListedConflict) {
 }
 
 fn options(client: &Client, args: SiteOptionsArgs) -> Result<(), Fatal> {
-    let path = of_bucket(&args.bucket, "site-options");
     let conflicts = args.conflicts.map(|policy| match policy {
         ConflictPolicy::LastWriter => Policy::LastWriter,
         ConflictPolicy::Manual => Policy::Manual,
     });
     let options: BucketOptions = match (conflicts, args.prefer) {
-        (None, None) => client.fetch(&path)?,
+        (None, None) => client.request(routes::SiteOptions::new(&args.bucket))?,
         (conflicts, preferred_site) => client.submit(
-            "PUT",
-            &path,
+            routes::ChangeSiteOptions::new(&args.bucket),
             &OptionsChange {
                 ordered: None,
                 conflicts,

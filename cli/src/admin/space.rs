@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use cairn_api::routes;
 use cairn_api::space::SpaceReport;
 use cairn_objects::Timestamp;
 use cairn_transfer::{ObjectName, escaped};
@@ -17,7 +18,7 @@ use crate::console::{self, printable};
 
 /// Shows what holds the space.
 pub(super) fn show(client: &Client, sizes: SizeArgs) -> Result<(), Fatal> {
-    let report: SpaceReport = client.fetch("/v1/space")?;
+    let report = client.request(routes::Space)?;
     console::report(&report, |report| print(report, sizes));
     Ok(())
 }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use cairn_api::cluster::{StopCheck, StopVerdict};
+use cairn_api::cluster::StopVerdict;
+use cairn_api::routes;
 
 use super::Client;
 use crate::Fatal;
@@ -13,10 +14,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Succeeds if the cluster can do without the node `id`, or without the server that is asked.
 pub(super) fn check(client: &Client, id: Option<&str>, waits: bool) -> Result<(), Fatal> {
-    let path = format!("/v1/nodes/{}/ok-to-stop", id.unwrap_or("self"));
+    let route = routes::CheckNodeStop::new(id.unwrap_or("self"));
     let mut shown = String::new();
     loop {
-        let why = match client.fetch::<StopCheck>(&path) {
+        let why = match client.request(route.clone()) {
             Ok(check) if check.verdict == StopVerdict::Yes => {
                 let node = printable(&check.node);
                 console::report(&check, |_| {

@@ -1,18 +1,13 @@
 //! `cairn admin target`, and the access keys of `cairn admin replication key`.
 
-use cairn_api::replication::{
-    KeyMark, MarkedKeys, NewReplicationTarget, ReplicationTarget, ReplicationTargets,
-};
+use cairn_api::replication::{KeyMark, MarkedKeys, NewReplicationTarget, ReplicationTarget};
+use cairn_api::routes;
 use serde_json::json;
 
 use super::Client;
 use super::import::key;
-use super::usage::{encoded, read};
 use crate::args::{NewTargetArgs, ReplicatingKeyCommand, SizeArgs, TargetCommand};
 use crate::{Fatal, console};
-
-const TARGETS: &str = "/v1/replication/targets";
-const KEYS: &str = "/v1/replication/keys";
 
 pub(super) fn run(client: &Client, command: &TargetCommand) -> Result<(), Fatal> {
     match command {
@@ -20,15 +15,11 @@ pub(super) fn run(client: &Client, command: &TargetCommand) -> Result<(), Fatal>
             print(std::slice::from_ref(target), SizeArgs::default());
         }),
         TargetCommand::List(sizes) => {
-            let all: ReplicationTargets = client.fetch(TARGETS)?;
+            let all = client.request(routes::ListReplicationTargets)?;
             console::report(&all, |all| print(&all.targets, *sizes));
         }
         TargetCommand::Remove { name } => {
-            client.call(
-                "DELETE",
-                &format!("{TARGETS}/{}", encoded(name)),
-                Vec::new(),
-            )?;
+            client.request(routes::RemoveReplicationTarget::new(name))?;
             console::report(&json!({ "action": "removed", "name": name }), |_| ());
         }
     }
@@ -75,23 +66,19 @@ fn add(client: &Client, args: &NewTargetArgs) -> Result<ReplicationTarget, Fatal
         shared: args.shared,
         accounts: args.accounts.clone(),
     };
-    client.submit(
-        "PUT",
-        &format!("{TARGETS}/{}", encoded(&args.name)),
-        &target,
-    )
+    client.submit(routes::PutReplicationTarget::new(&args.name), &target)
 }
 
 /// Changes the mark of an access key, and shows the marked ones.
 pub(super) fn keys(client: &Client, command: &ReplicatingKeyCommand) -> Result<(), Fatal> {
-    let path = |access_key| format!("{KEYS}/{}", encoded(access_key));
     let marked: MarkedKeys = match command {
-        ReplicatingKeyCommand::Add { access_key, from } => {
-            client.submit("PUT", &path(access_key), &KeyMark { from: from.clone() })?
-        }
-        ReplicatingKeyCommand::List => client.fetch(KEYS)?,
+        ReplicatingKeyCommand::Add { access_key, from } => client.submit(
+            routes::MarkReplicatingKey::new(access_key),
+            &KeyMark { from: from.clone() },
+        )?,
+        ReplicatingKeyCommand::List => client.request(routes::ListReplicatingKeys)?,
         ReplicatingKeyCommand::Remove { access_key } => {
-            read(&client.call("DELETE", &path(access_key), Vec::new())?)?
+            client.request(routes::UnmarkReplicatingKey::new(access_key))?
         }
     };
     console::report(&marked, |marked| {

@@ -2,8 +2,9 @@
 
 use std::io::{BufRead as _, BufReader, ErrorKind, Write as _};
 
+use cairn_api::route::Route;
+use cairn_api::routes;
 use cairn_api::trace::{TraceLine, TracedRequest};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::Client;
 use crate::args::LiveTraceArgs;
@@ -12,12 +13,10 @@ use crate::{Fatal, client};
 
 /// Prints requests until the server ends the trace or the output is closed.
 pub(super) fn run(client: &Client, args: &LiveTraceArgs) -> Result<(), Fatal> {
-    let mut path = format!("/v1/trace?errors={}", args.errors);
-    if let Some(bucket) = &args.bucket {
-        path.push_str("&bucket=");
-        path.extend(utf8_percent_encode(bucket, NON_ALPHANUMERIC));
-    }
-    let stream = BufReader::new(client.download(&path)?);
+    let route = routes::Trace::new()
+        .errors(args.errors)
+        .with(args.bucket.as_deref(), routes::Trace::bucket);
+    let stream = BufReader::new(client.download(route)?);
     let url = &client.endpoint.url;
     console::notice(format_args!(
         "Tracing requests to {url}. Press Ctrl-C to stop."

@@ -1,11 +1,10 @@
 //! The usage and the quotas of buckets and accounts.
 
+use cairn_api::routes;
 use cairn_api::usage::{NewQuota, Usage, UsagePage};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::Client;
 use crate::args::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs, SizeArgs};
-pub(super) use crate::client::read;
 use crate::{Fatal, console};
 
 const HEADINGS: [&str; 7] = [
@@ -18,21 +17,27 @@ const HEADINGS: [&str; 7] = [
     "quota",
 ];
 
+/// What has a usage and a quota.
+#[derive(Clone, Copy)]
+pub(super) enum QuotaHolder {
+    Bucket,
+    Account,
+}
+
 /// Shows the usage of a bucket, or of all buckets.
 pub(super) fn buckets(client: &Client, bucket: Option<&str>, sizes: SizeArgs) -> Result<(), Fatal> {
-    show(client, "buckets", bucket, sizes)
+    show(client, QuotaHolder::Bucket, bucket, sizes)
 }
 
 /// Returns how many objects and how many versions a bucket has, with delete markers.
 pub(super) fn of_bucket(client: &Client, bucket: &str) -> Result<(u64, u64), Fatal> {
-    let path = format!("/v1/buckets/{}/usage", encoded(bucket));
-    let usage: Usage = client.fetch(&path)?;
+    let usage = client.request(routes::BucketUsage::new(bucket))?;
     Ok((usage.objects, usage.versions + usage.delete_markers))
 }
 
 /// Replaces the quota of a bucket.
 pub(super) fn limit_bucket(client: &Client, args: BucketQuotaArgs) -> Result<(), Fatal> {
-    limit(client, "buckets", &args.bucket, args.quota)
+    limit(client, QuotaHolder::Bucket, &args.bucket, args.quota)
 }
 
 /// Shows the usage of an account, or of all accounts.
@@ -41,43 +46,53 @@ pub(super) fn accounts(
     account: Option<&str>,
     sizes: SizeArgs,
 ) -> Result<(), Fatal> {
-    show(client, "accounts", account, sizes)
+    show(client, QuotaHolder::Account, account, sizes)
 }
 
 /// Replaces the quota of an account.
 pub(super) fn limit_account(client: &Client, args: AccountQuotaArgs) -> Result<(), Fatal> {
-    limit(client, "accounts", &args.account, args.quota)
+    limit(client, QuotaHolder::Account, &args.account, args.quota)
 }
 
-pub(super) fn encoded(name: &str) -> String {
-    utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
-}
-
-fn show(client: &Client, holders: &str, name: Option<&str>, sizes: SizeArgs) -> Result<(), Fatal> {
-    console::table(&HEADINGS, &format!("There are no {holders}."));
+fn show(
+    client: &Client,
+    holder: QuotaHolder,
+    name: Option<&str>,
+    sizes: SizeArgs,
+) -> Result<(), Fatal> {
+    let if_empty = match holder {
+        QuotaHolder::Bucket => "There are no buckets.",
+        QuotaHolder::Account => "There are no accounts.",
+    };
+    console::table(&HEADINGS, if_empty);
     if let Some(name) = name {
-        let path = format!("/v1/{holders}/{}/usage", encoded(name));
-        print(&client.fetch(&path)?, sizes);
+        let usage = match holder {
+            QuotaHolder::Bucket => client.request(routes::BucketUsage::new(name))?,
+            QuotaHolder::Account => client.request(routes::AccountUsage::new(name))?,
+        };
+        print(&usage, sizes);
         return Ok(());
     }
-    for_all(client, holders, |usage| print(&usage, sizes))
+    for_all(client, holder, |usage| print(&usage, sizes))
 }
 
 /// Returns the names of all buckets.
 pub(super) fn bucket_names(client: &Client) -> Result<Vec<String>, Fatal> {
     let mut names = Vec::new();
-    for_all(client, "buckets", |usage| names.push(usage.name)).map(|()| names)
+    for_all(client, QuotaHolder::Bucket, |usage| names.push(usage.name)).map(|()| names)
 }
 
 pub(super) fn for_all(
     client: &Client,
-    holders: &str,
+    holder: QuotaHolder,
     mut see: impl FnMut(Usage),
 ) -> Result<(), Fatal> {
     let mut after = String::new();
     loop {
-        let path = format!("/v1/{holders}?after={}", encoded(&after));
-        let UsagePage { usages, next } = client.fetch(&path)?;
+        let UsagePage { usages, next } = match holder {
+            QuotaHolder::Bucket => client.request(routes::BucketUsages::new().after(&after))?,
+            QuotaHolder::Account => client.request(routes::AccountUsages::new().after(&after))?,
+        };
         usages.into_iter().for_each(&mut see);
         match next {
             Some(next) => after = next,
@@ -86,14 +101,18 @@ pub(super) fn for_all(
     }
 }
 
-fn limit(client: &Client, holders: &str, name: &str, args: QuotaArgs) -> Result<(), Fatal> {
+fn limit(client: &Client, holder: QuotaHolder, name: &str, args: QuotaArgs) -> Result<(), Fatal> {
     let quota = NewQuota {
         bytes: args.bytes,
         versions: args.versions,
     };
-    let path = format!("/v1/{holders}/{}/quota", encoded(name));
+
     console::columns(&HEADINGS);
-    print(&client.submit("PUT", &path, &quota)?, SizeArgs::default());
+    let usage = match holder {
+        QuotaHolder::Bucket => client.submit(routes::SetBucketQuota::new(name), &quota)?,
+        QuotaHolder::Account => client.submit(routes::SetAccountQuota::new(name), &quota)?,
+    };
+    print(&usage, SizeArgs::default());
     Ok(())
 }
 
@@ -160,6 +179,7 @@ fn line(usage: &Usage, sizes: SizeArgs) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::read;
 
     #[test]
     fn a_line_has_the_usage_and_the_quota() {

@@ -1,20 +1,18 @@
 //! `cairn admin user`.
 
 use cairn_api::accounts::{NewUser, User, Users};
+use cairn_api::routes;
 use cairn_api::shell_word;
 use cairn_dirs::credentials::Credentials;
 use cairn_identity::users::ROOT;
 use cairn_policy::AccessLevel;
 use cairn_world::real::OsEntropy;
-use serde_json::Value;
 
 use super::accounts::{Account, CreatedKey, NO_SUCH_ENTITY, explain};
 use super::{Client, accounts, usage, user_permissions};
 use crate::advice::for_same_store;
 use crate::args::{NewUserArgs, UserCommand};
 use crate::{Fatal, console};
-
-const USERS: &str = "/v1/users";
 
 pub(super) fn run(client: &Client, command: UserCommand) -> Result<(), Fatal> {
     match command {
@@ -68,15 +66,13 @@ fn add_user(client: &Client, args: &NewUserArgs) -> Result<(), Fatal> {
         ));
     }
     for bucket in &args.bucket {
-        match client.fetch::<Value>(&format!("/v1/buckets/{bucket}/usage")) {
+        match client.request(routes::BucketUsage::new(bucket)) {
             Err(why) if why.has_code("NoSuchBucket") => console::notice(format_args!(
                 "The bucket {bucket} does not exist yet, and this user cannot create it."
             )),
-            Ok(usage) if accounts::text_of(&usage, "account") != id => {
-                console::notice(format_args!(
-                    "The bucket {bucket} belongs to another account, so its bucket policy must allow this user too."
-                ))
-            }
+            Ok(usage) if usage.account != id => console::notice(format_args!(
+                "The bucket {bucket} belongs to another account, so its bucket policy must allow this user too."
+            )),
             // An administrator of users need not have the permission to read usage.
             Ok(_) | Err(_) => explain(format_args!("The user can {verbs} the bucket {bucket}.")),
         }
@@ -129,8 +125,9 @@ fn remove(client: &Client, name: &str) -> Result<(), Fatal> {
 }
 
 fn close_account(client: &Client, access_key: &str) -> Result<(), Fatal> {
-    let path = format!("{USERS}/{}", usage::encoded(access_key));
-    client.call("DELETE", &path, Vec::new()).map(drop)
+    client
+        .request(routes::RemoveUser::new(access_key))
+        .map(drop)
 }
 
 /// Says how to remove an account without using its ambiguous name.
@@ -151,7 +148,7 @@ fn removal_of(account: &User, ambiguous: &str) -> String {
 /// Names the buckets of an account. Returns `None` if it has none.
 fn bucket_list(client: &Client, id: &str) -> Option<String> {
     let mut names = Vec::new();
-    let listed = usage::for_all(client, "buckets", |bucket| {
+    let listed = usage::for_all(client, usage::QuotaHolder::Bucket, |bucket| {
         if bucket.account == id {
             names.push(bucket.name);
         }
@@ -198,7 +195,7 @@ fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
         replace_keys: args.replace_keys,
         reopen: args.reopen,
     };
-    client.submit::<User>("POST", USERS, &user)?;
+    client.submit(routes::PutUser, &user)?;
     CreatedKey {
         user: &args.id,
         access_key: &keys.access_key,
@@ -238,11 +235,13 @@ fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
 }
 
 fn users(client: &Client) -> Result<Vec<User>, Fatal> {
-    client.fetch(USERS).map(|Users { users }| users)
+    client
+        .request(routes::ListUsers)
+        .map(|Users { users }| users)
 }
 
 fn list(client: &Client) -> Result<(), Fatal> {
-    console::report(&client.fetch(USERS)?, |all: &Users| {
+    console::report(&client.request(routes::ListUsers)?, |all: &Users| {
         explain("Accounts, each with the key of its root user:");
         console::columns(&["access key", "account", "name", "email", "operator"]);
         for user in &all.users {

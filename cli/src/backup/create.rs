@@ -2,6 +2,7 @@
 
 use cairn_api::backups::{Details, NewBackup, Phase, PruneRequest, Pruned, TargetChoice};
 use cairn_api::jobs::Job;
+use cairn_api::routes;
 use cairn_api::states::JobState;
 use cairn_archive::Target;
 use cairn_host::text;
@@ -28,7 +29,7 @@ pub(super) fn create(args: &CreateBackupArgs) -> Result<(), Fatal> {
         take_over: args.writing.take_over,
         key_proof: key_copy::proof(&client, &args.client, &args.writing, &args.target)?,
     };
-    let job = client.submit("POST", "/v1/backups", &request);
+    let job = client.submit(routes::CreateBackup, &request);
     let job = job.map_err(key_copy::with_command)?;
     follow(&client, &job, args.waiting, |job| {
         let details = details(job);
@@ -62,7 +63,7 @@ pub(super) fn prune(args: &PruneBackupsArgs) -> Result<(), Fatal> {
         abandoned: args.abandoned,
         dry_run: args.dry_run,
     };
-    let job = client.submit("POST", "/v1/backups/prune", &request)?;
+    let job = client.submit(routes::PruneBackups, &request)?;
     let verb = if args.dry_run {
         "would delete"
     } else {

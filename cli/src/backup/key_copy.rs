@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use cairn_api::backups::KEY_NOT_COPIED;
-use cairn_api::cluster::ClusterOverview;
+use cairn_api::routes;
 use cairn_api::shell_word;
 use cairn_archive::Target;
 use cairn_dirs::{key_location, master_key};
@@ -89,7 +89,7 @@ fn standard_input() -> Result<String, Fatal> {
 fn local_data_dirs(client: &Client, named: Option<&Path>) -> Vec<PathBuf> {
     let mut paths = Vec::from_iter(named.map(Path::to_owned));
     // Taking backups needs no permission to read the cluster.
-    if let Ok(overview) = client.fetch::<ClusterOverview>("/v1/cluster") {
+    if let Ok(overview) = client.request(routes::Cluster) {
         let disks = overview.cluster.disks.iter();
         paths.extend(disks.filter_map(|disk| disk.path()).map(PathBuf::from));
         let key = overview.backups.and_then(|backups| backups.uncopied_key);

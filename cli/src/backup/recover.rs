@@ -1,6 +1,7 @@
 //! `cairn backup recover`.
 
 use cairn_api::jobs::NewJob;
+use cairn_api::routes;
 use serde_json::json;
 
 use crate::Fatal;
@@ -27,6 +28,6 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Fatal> {
     if args.dry_run {
         return jobs::dry_run(&client, job);
     }
-    let job = client.submit("POST", "/v1/jobs", &job)?;
+    let job = client.submit(routes::SubmitJob, &job)?;
     jobs::attend(&client, &job, args.waiting.waits(Waiting::Wait))
 }

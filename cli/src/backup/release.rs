@@ -1,13 +1,12 @@
 //! `cairn backup release`: lets a restored store take the place of the original.
 
 use cairn_api::backups::RestoreRelease;
+use cairn_api::routes;
 
 use crate::Fatal;
 use crate::args::ReleaseArgs;
-use crate::client::{self, Client};
+use crate::client::Client;
 use crate::console::{self, printable};
-
-const PATH: &str = "/v1/restore/release";
 
 /// Says what will start, asks a person at the terminal, and releases the store.
 pub(super) fn run(args: &ReleaseArgs) -> Result<(), Fatal> {
@@ -18,7 +17,7 @@ pub(super) fn run(args: &ReleaseArgs) -> Result<(), Fatal> {
 }
 
 fn release(client: &Client, args: &ReleaseArgs) -> Result<RestoreRelease, Fatal> {
-    let held: RestoreRelease = client.fetch(PATH)?;
+    let held = client.request(routes::GetRestoreRelease)?;
     if !held.unreleased {
         console::line("This store is not waiting for a release, so nothing was changed.");
         return Ok(held);
@@ -57,9 +56,9 @@ fn release(client: &Client, args: &ReleaseArgs) -> Result<RestoreRelease, Fatal>
             Some(true) | None => {}
         }
     }
-    let released = client.call("POST", PATH, Vec::new())?;
+    let released = client.request(routes::ReleaseRestore)?;
     console::line(
         "The store is released. Backups continue in each target whose newest backup it knows. Other targets need `cairn backup create TARGET --take-over`.",
     );
-    client::read(&released)
+    Ok(released)
 }

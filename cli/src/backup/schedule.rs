@@ -1,13 +1,13 @@
 //! `cairn backup schedule` and `forget`.
 
 use cairn_api::backups::{BackupSchedule, BackupStatus, NewBackupSchedule};
+use cairn_api::routes;
 use cairn_api::shell_word;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::create::{describe, is_described, name_of};
 use super::key_copy;
 use crate::args::{ForgetTargetArgs, ScheduleBackupsArgs};
-use crate::client::{self, Client};
+use crate::client::Client;
 use crate::status::backups::status_lines;
 use crate::{Fatal, console};
 
@@ -22,9 +22,11 @@ pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {
     let has_access = args.bucket.are_given() || is_bucket && is_described(&args.bucket)?;
     let has_changes = args.every.is_some() || args.writing.key_copy.is_some() || has_access;
     let mut status = match &args.target {
-        Some(target) if args.off => delete(&client, "schedule", target)?,
+        Some(target) if args.off => {
+            client.request(routes::DeleteBackupSchedule::new().target(&name_of(target)?))?
+        }
         Some(target) if has_changes => put(&client, args, target)?,
-        _ => client.fetch("/v1/backups")?,
+        _ => client.request(routes::Backups)?,
     };
     if console::is_json() {
         console::json(&status);
@@ -55,7 +57,7 @@ fn put(client: &Client, args: &ScheduleBackupsArgs, target: &str) -> Result<Back
         take_over: args.writing.take_over,
         key_proof: key_copy::proof(client, &args.client, &args.writing, target)?,
     };
-    let status = client.submit("PUT", "/v1/backups/schedule", &request);
+    let status = client.submit(routes::PutBackupSchedule, &request);
     let status: BackupStatus = status.map_err(key_copy::with_command)?;
     let name = name_of(target)?;
     let own = status.targets.iter().find(|one| one.target == name);
@@ -84,19 +86,13 @@ fn has_inherited(stored: &BackupSchedule, request: &NewBackupSchedule) -> bool {
 }
 
 pub(super) fn forget(args: &ForgetTargetArgs) -> Result<(), Fatal> {
-    let status = delete(&Client::new(&args.client.store)?, "target", &args.target)?;
+    let client = Client::new(&args.client.store)?;
     let name = name_of(&args.target)?;
+    let status = client.request(routes::ForgetBackupTarget::new().target(&name))?;
     console::report(&status, |_| {
         console::line(format_args!(
             "{name} is forgotten. Its backups were not deleted."
         ));
     });
     Ok(())
-}
-
-fn delete(client: &Client, what: &str, target: &str) -> Result<BackupStatus, Fatal> {
-    let name = name_of(target)?;
-    let name = utf8_percent_encode(&name, NON_ALPHANUMERIC);
-    let path = format!("/v1/backups/{what}?target={name}");
-    client::read(&client.call("DELETE", &path, Vec::new())?)
 }

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use aws_sigv4::http_request::SignableBody;
 use cairn_api::cluster::Cluster;
+use cairn_api::route::Route;
+use cairn_api::routes;
 use cairn_dirs::credentials::Credentials;
 use cairn_dirs::endpoint::{self, Endpoint};
 use cairn_dirs::{data_dirs, layout};
@@ -97,10 +99,15 @@ fn is_same_cluster(settings: &StoreSettings, dir: &Path, own: &Endpoint) -> Opti
         source: KeySource::fixed(&root.access_key, &root.secret_key, None),
         current: Mutex::new(None),
     };
-    let named: Cluster = client.fetch("/v1/cluster").ok()?;
+    let named = client.request(routes::Cluster).ok()?.cluster;
     let mut signer = client.signer().ok()?;
     signer.endpoint = own;
-    let request = signer.signed_head("GET", "/v1/cluster", &[], SignableBody::Bytes(&[]));
+    let request = signer.signed_head(
+        "GET",
+        &routes::Cluster.target(),
+        &[],
+        SignableBody::Bytes(&[]),
+    );
     // The server runs on this machine, and its certificate often has only the public name.
     let mut response = direct_agent(None, PROBE_TIMEOUT).run(request.ok()?).ok()?;
     let local = serde_json::from_str(&response.body_mut().read_to_string().ok()?).ok()?;

@@ -1,10 +1,12 @@
 //! `cairn stat`, for objects, buckets and the placement of shards.
 
-use cairn_api::cluster::{Cluster, ClusterOverview};
+use cairn_api::cluster::Cluster;
 use cairn_api::names::PartNames;
 use cairn_api::objects::{DiskShards, ObjectPlacement};
+use cairn_api::route::Route;
+use cairn_api::routes;
 use cairn_placement::amounts;
-use cairn_transfer::{BucketStatus, ObjectName, ObjectStatus, TransferOutput as _, escaped};
+use cairn_transfer::{BucketStatus, ObjectName, ObjectStatus, TransferOutput as _};
 use serde::Serialize;
 use serde_json::json;
 
@@ -58,15 +60,12 @@ fn show(args: &StatArgs, reading: &Reading<'_>, name: &ObjectName) -> Result<(),
         console::report(&status, print_object);
         return Ok(());
     }
-    let mut path = format!(
-        "/v1/buckets/{}/placement?key={}",
-        escaped(&name.bucket),
-        escaped(&name.key)
-    );
     let version_id = reading.store.asked_version(status.version_id.as_deref());
-    path.extend(version_id.map(|id| format!("&version_id={}", escaped(id))));
-    let placement: ObjectPlacement = reading.client.fetch(&path)?;
-    let overview: ClusterOverview = reading.client.fetch("/v1/cluster")?;
+    let route = routes::ObjectPlacement::new(&name.bucket)
+        .key(&name.key)
+        .with(version_id, routes::ObjectPlacement::version_id);
+    let placement = reading.client.request(route)?;
+    let overview = reading.client.request(routes::Cluster)?;
     let disks = named_disks(&placement, &overview.cluster);
     let document = json!({
         "object": status, "chunks": placement.chunks, "truncated": placement.truncated,

@@ -3,6 +3,7 @@
 use cairn_api::backups::{
     BackupFailure, BackupSchedule, BackupStatus, BackupTargetStatus, Details, Phase, RunningBackup,
 };
+use cairn_api::routes;
 use cairn_api::states::JobState;
 use cairn_placement::amounts::{duration, rate, size};
 
@@ -11,7 +12,7 @@ use crate::client::Client;
 use crate::console::{counted, printable};
 
 pub(crate) fn is_known(client: &Client, name: &str) -> Result<bool, Fatal> {
-    let status: BackupStatus = client.fetch("/v1/backups")?;
+    let status = client.request(routes::Backups)?;
     Ok(status.targets.iter().any(|one| one.target == name))
 }
 

@@ -1,6 +1,6 @@
 //! Gives a bucket its declared settings through the S3 API.
 
-use cairn_api::caller::Caller;
+use cairn_api::routes;
 use cairn_declarations::buckets::{BucketDeclaration, BucketEntry};
 use cairn_objects::Code;
 use cairn_objects::settings::Setting;
@@ -49,7 +49,7 @@ pub(super) fn apply(client: &Client, entry: &BucketEntry) -> Result<Outcome, Fat
     // The policy comes last, because it may deny the other changes.
     let others = match set_all_but_policy(bucket, entry, &declared, &mut outcome) {
         Err(error) if error.has_code(DENIED) && entry.has_policy() && stored.is_some() => {
-            let caller: Caller = client.fetch("/v1/caller")?;
+            let caller = client.request(routes::Caller)?;
             stored = wanted
                 .map(|policy| exempting(policy, &caller.arn))
                 .transpose()?;

@@ -4,10 +4,9 @@ use cairn_api::bucket_snapshots::{
     BucketSnapshotSchedule, BucketSnapshotScheduleChange, BucketSnapshots, DEFAULT_SCHEDULE,
     NewBucketSnapshotSchedule,
 };
-use cairn_transfer::escaped;
+use cairn_api::routes;
 use serde_json::json;
 
-use super::path_of_all;
 use crate::args::ScheduleArgs;
 use crate::client::Client;
 use crate::{Fatal, console};
@@ -24,7 +23,8 @@ pub(super) fn run(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
         keep: args.keep.map(u64::from),
         force: args.force,
     };
-    let change: BucketSnapshotScheduleChange = client.submit("PUT", &path(args), &schedule)?;
+    let route = routes::PutNamedSnapshotSchedule::new(&args.bucket, name(args));
+    let change = client.submit(route, &schedule)?;
     console::report(&change, |change| print(&change.schedule));
     for notice in notices(&change) {
         console::notice(notice);
@@ -32,10 +32,8 @@ pub(super) fn run(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
     Ok(())
 }
 
-fn path(args: &ScheduleArgs) -> String {
-    let bucket = escaped(&args.bucket);
-    let name = escaped(args.name.as_deref().unwrap_or(DEFAULT_SCHEDULE));
-    format!("/v1/buckets/{bucket}/snapshot-schedules/{name}")
+fn name(args: &ScheduleArgs) -> &str {
+    args.name.as_deref().unwrap_or(DEFAULT_SCHEDULE)
 }
 
 /// Returns how a message refers to a schedule.
@@ -48,10 +46,13 @@ pub(super) fn title(name: &str) -> String {
 }
 
 fn remove(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
-    client.call("DELETE", &path(args), Vec::new())?;
+    client.request(routes::DeleteNamedSnapshotSchedule::new(
+        &args.bucket,
+        name(args),
+    ))?;
     // The permission to remove a schedule does not include listing the others.
     if args.name.is_none()
-        && let Ok(listing) = client.fetch::<BucketSnapshots>(&path_of_all(&args.bucket))
+        && let Ok(listing) = client.request(routes::ListSnapshots::new(&args.bucket))
     {
         for BucketSnapshotSchedule { name, .. } in listing.schedules {
             console::notice(format_args!(
@@ -63,7 +64,8 @@ fn remove(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
 }
 
 fn show(client: &Client, args: &ScheduleArgs) -> Result<(), Fatal> {
-    let BucketSnapshots { mut schedules, .. } = client.fetch(&path_of_all(&args.bucket))?;
+    let BucketSnapshots { mut schedules, .. } =
+        client.request(routes::ListSnapshots::new(&args.bucket))?;
     schedules.retain(|one| args.name.as_ref().is_none_or(|name| *name == one.name));
     console::report(&json!({ "schedules": schedules }), |_| {
         if schedules.is_empty() {

@@ -1,6 +1,7 @@
 //! `--dry-run` of the commands that submit a job.
 
-use cairn_api::jobs::{DryRun, DryRunPage, NewJob, PlannedChange, PlannedTotals};
+use cairn_api::jobs::{DryRun, NewJob, PlannedChange, PlannedTotals};
+use cairn_api::routes;
 
 use crate::Fatal;
 use crate::client::Client;
@@ -34,7 +35,7 @@ pub(in crate::admin) fn list_changes(client: &Client, job: NewJob) -> Result<Pla
         after: None,
     };
     loop {
-        let page: DryRunPage = client.submit("POST", "/v1/dry-runs", &asked)?;
+        let page = client.submit(routes::DryRunJob, &asked)?;
         console::status("");
         super::warn(page.warning.as_deref());
         for change in &page.changes {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use cairn_api::jobs::Job;
+use cairn_api::routes;
 use percent_encoding::percent_decode_str;
 use serde::Serialize;
 
-use super::path;
 use crate::Fatal;
 use crate::client::Client;
 use crate::console::{self, printable};
@@ -45,7 +45,7 @@ fn entries(report: &str) -> impl Iterator<Item = Entry<'_>> {
 }
 
 fn fetch(client: &Client, name: &str) -> Result<String, Fatal> {
-    client.call("GET", &path(name, "/failures"), Vec::new())
+    client.request_text(routes::JobFailures::new(name))
 }
 
 /// Prints the whole report.

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_api::replication::{DifferenceKind, ReplicaDifference, VerifiedPage};
+use cairn_api::routes;
 use serde::Serialize;
 
-use super::{Client, encoded, has_open_pass, leave, path, rules, wait};
+use super::{Client, has_open_pass, leave, rules, wait};
 use crate::Fatal;
 use crate::args::{VerifyReplicationArgs, Waiting};
 use crate::console::{self, printable};
@@ -172,9 +173,9 @@ fn with_repetitions<T>(request: impl Fn() -> Result<T, Fatal>) -> Result<T, Fata
 
 impl Destination<'_> {
     fn page(&self, after: &str) -> Result<VerifiedPage, Fatal> {
-        let query = format!("after={}&destination={}", encoded(after), encoded(self.arn));
-        let path = path(self.bucket, &format!("/differences?{query}"));
-        self.client.fetch(&path)
+        let route = routes::ReplicationDifferences::new(self.bucket);
+        self.client
+            .request(route.after(after).destination(self.arn))
     }
 
     /// Prints the differences, and keeps only their number.
@@ -222,9 +223,7 @@ impl Destination<'_> {
     fn begin_repair(&self) -> Result<(), Fatal> {
         // The pass would wait without an end for a destination that is away.
         self.page("")?;
-        let route = format!("/repair?destination={}", encoded(self.arn));
-        self.client
-            .call("POST", &path(self.bucket, &route), Vec::new())
-            .map(drop)
+        let route = routes::RepairReplication::new(self.bucket).destination(self.arn);
+        self.client.request(route).map(drop)
     }
 }

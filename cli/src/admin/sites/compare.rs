@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use cairn_api::sites::{Comparison, DataFault, Difference, RepairRequest, Report};
+use cairn_api::routes;
+use cairn_api::sites::{DataFault, Difference, RepairRequest, Report};
 use serde_json::json;
 
-use super::of_bucket;
 use crate::Fatal;
 use crate::admin::Client;
-use crate::admin::usage::{self, encoded};
+use crate::admin::usage;
 use crate::args::{WaitArgs, Waiting};
 use crate::console::{self, printable};
 
@@ -39,7 +39,7 @@ pub(super) fn run(
     let sites: Vec<String> = match with {
         Some(site) => vec![site],
         None => client
-            .fetch::<Report>("/v1/sites")?
+            .request(routes::Sites)?
             .peers
             .into_iter()
             .map(|peer| peer.site.name)
@@ -105,8 +105,7 @@ fn order_repair(client: &Client, sites: &[String], buckets: &[String]) -> Result
     let (buckets, mut report) = (buckets.to_vec(), Report::default());
     let request = RepairRequest { buckets };
     for site in sites {
-        let path = format!("/v1/sites/{}/repair", encoded(site));
-        report = client.submit("POST", &path, &request)?;
+        report = client.submit(routes::RepairSite::new(site), &request)?;
     }
     console::notice("The sites read all rows of each other. They go on if this command ends.");
     Ok(report)
@@ -115,7 +114,7 @@ fn order_repair(client: &Client, sites: &[String], buckets: &[String]) -> Result
 fn await_repair(client: &Client) -> Result<(), Fatal> {
     let mut failed_looks = 0;
     loop {
-        let report: Report = client.fetch("/v1/sites")?;
+        let report = client.request(routes::Sites)?;
         let progress = super::progress(&report);
         let mut peers = report.peers;
         console::status("");
@@ -148,7 +147,7 @@ fn await_repair(client: &Client) -> Result<(), Fatal> {
 fn await_healing(client: &Client) -> Result<(), Fatal> {
     let (mut least, mut failed_looks) = (u64::MAX, 0);
     while failed_looks < FAILED_LOOKS_MAX {
-        let report: Report = client.fetch("/v1/sites")?;
+        let report = client.request(routes::Sites)?;
         let there = report.peers.iter().map(|peer| peer.unreadable_chunks);
         let chunks: u64 = there.chain([report.unreadable_chunks]).flatten().sum();
         if chunks == 0 {
@@ -196,8 +195,8 @@ fn print_row(bucket: &str, site: &str, result: &str, version: Option<&Difference
 /// Lists the differences of a bucket.
 fn compare_one(client: &Client, bucket: &str, site: &str) -> Result<Finding, Fatal> {
     let show = |result: &str| print_row(bucket, site, result, None);
-    let path = of_bucket(bucket, &format!("differences/{}", encoded(site)));
-    let mut page: Comparison = client.fetch(&path)?;
+    let route = routes::BucketDifferences::new(bucket, site);
+    let mut page = client.request(route.clone())?;
     if page.local {
         show("local");
         return Ok(Finding::Equal);
@@ -223,7 +222,7 @@ fn compare_one(client: &Client, bucket: &str, site: &str) -> Result<Finding, Fat
             print_row(bucket, site, result_of(one), Some(one));
         }
         let Some(next) = &page.next else { break };
-        page = client.fetch(&format!("{path}?after={}", encoded(next)))?;
+        page = client.request(route.clone().after(next))?;
     }
     // The bucket may have been deleted there meanwhile.
     differs |= page.there.is_none();

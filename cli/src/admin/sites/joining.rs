@@ -2,7 +2,8 @@
 
 use std::io::Read as _;
 
-use cairn_api::sites::{JoinCheck, JoinKind, Joining, LeaveRequest, Report, SiteDeparture, State};
+use cairn_api::routes;
+use cairn_api::sites::{JoinCheck, JoinKind, Joining, LeaveRequest, Report, State};
 
 use super::{Client, printable};
 use crate::args::{SiteJoinArgs, Waiting};
@@ -25,7 +26,7 @@ pub(super) fn join(client: &Client, args: SiteJoinArgs) -> Result<(), Fatal> {
     if args.dry_run {
         return dry_run(client, request);
     }
-    let mut report: Report = client.submit("POST", "/v1/site/join", &request)?;
+    let mut report = client.submit(routes::JoinSites, &request)?;
     console::notice(if report.state == State::Uniting {
         "This store has joined, and goes on serving the buckets that only it has. Use them at other sites when `cairn site list` here shows it as ready, with a lag of 0."
     } else {
@@ -62,7 +63,7 @@ fn await_readiness(client: &Client) -> Result<Report, Fatal> {
 
 fn dry_run(client: &Client, mut request: Joining) -> Result<(), Fatal> {
     loop {
-        let check: JoinCheck = client.submit("POST", "/v1/site/join-check", &request)?;
+        let check = client.submit(routes::CheckJoin, &request)?;
         console::report(&check, |check| {
             for row in &check.dropped {
                 console::line(format_args!("drop\t{}", printable(row)));
@@ -116,9 +117,8 @@ fn token_from_input() -> Result<String, Fatal> {
 }
 
 pub(super) fn leave(client: &Client, force: bool) -> Result<(), Fatal> {
-    let before: Report = client.fetch("/v1/sites")?;
-    let departure: SiteDeparture =
-        client.submit("POST", "/v1/site/leave", &LeaveRequest { force })?;
+    let before = client.request(routes::Sites)?;
+    let departure = client.submit(routes::LeaveSites, &LeaveRequest { force })?;
     console::report(&departure, |_| {});
     console::notice(
         "This cluster is an ordinary store again. It keeps its buckets, and all access keys go on working here.",
