@@ -1,7 +1,9 @@
 //! Arguments of `cairn find` and `cairn du`.
 
+use cairn_api::route::Route;
+use cairn_api::routes::Search;
 use cairn_model::typed;
-use cairn_transfer::{CatalogQuery, ObjectName};
+use cairn_transfer::ObjectName;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgAction, Args, Parser};
 
@@ -125,22 +127,23 @@ fn filled() -> NonEmptyStringValueParser {
 }
 
 impl SearchArgs {
-    pub(crate) fn query(&self) -> CatalogQuery {
-        CatalogQuery::default()
-            .with("bucket", [&self.prefix.bucket])
-            .with("prefix", [&self.prefix.key])
-            .with("name", &self.name)
-            .with("ignore_case", [self.ignore_case])
-            .with("min_size", self.min_size)
-            .with("max_size", self.max_size)
-            .with("after", &self.after)
-            .with("before", &self.before)
-            .with("class", &self.storage_class)
-            .with("content_type", &self.content_type)
-            .with("tag", &self.tag)
-            .with("meta", &self.metadata)
-            .with("etag", &self.etag)
-            .with("sha256", &self.sha256)
-            .with("versions", [self.versions])
+    pub(crate) fn query(&self) -> Search {
+        let size = |size: Option<u64>| size.map(|size| size.to_string());
+        Search::new()
+            .bucket(&self.prefix.bucket)
+            .prefix(&self.prefix.key)
+            .with(self.name.as_deref(), Search::name)
+            .ignore_case(self.ignore_case)
+            .with(size(self.min_size).as_deref(), Search::min_size)
+            .with(size(self.max_size).as_deref(), Search::max_size)
+            .with(self.after.as_deref(), Search::after)
+            .with(self.before.as_deref(), Search::before)
+            .with(self.storage_class.as_deref(), Search::class)
+            .with(self.content_type.as_deref(), Search::content_type)
+            .with(self.tag.iter().map(String::as_str), Search::tag)
+            .with(self.metadata.iter().map(String::as_str), Search::meta)
+            .with(self.etag.as_deref(), Search::etag)
+            .with(self.sha256.as_deref(), Search::sha256)
+            .versions(self.versions)
     }
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use cairn_api::catalog::{CatalogEntry, CatalogFolder, CatalogPage};
+use cairn_api::route::Route;
+use cairn_api::routes::Search;
 use cairn_model::limits::LIST_KEYS_MAX;
-use cairn_transfer::{CatalogQuery, ListingPage, ObjectName, RemoteStore, TransferOutput as _};
+use cairn_transfer::{ListingPage, ObjectName, RemoteStore, TransferOutput as _};
 use serde_json::json;
 
 use super::connection::SignedLine;
@@ -27,7 +29,7 @@ enum Purpose {
 fn search(
     args: &SearchArgs,
     purpose: Purpose,
-    query: &CatalogQuery,
+    query: &Search,
     mut take: impl FnMut(CatalogPage) -> Result<bool, Fatal>,
 ) -> Result<(), Fatal> {
     let line = SignedLine::new(&args.access)?;
@@ -39,7 +41,7 @@ fn search(
     let mut has_shared_time = false;
     loop {
         let page = store
-            .search(&query.clone().with("token", &token))
+            .search(query.clone().with(token.as_deref(), Search::token))
             .map_err(|error| fatal(&error))?;
         for bucket in &page.importing {
             if importing.insert(bucket.clone()) {
@@ -129,14 +131,14 @@ pub(crate) fn find(args: &FindArgs) -> Result<(), Fatal> {
         headings.push("version");
     }
     console::table(&headings, "No object matches.");
-    let query = args.search.query().with("details", [args.json]);
+    let query = args.search.query().details(args.json);
     if args.limit.is_none() && (args.reverse || args.sort != "name") {
         return sort_here(args, &query);
     }
-    let query = query
-        .with("order", [&args.sort])
-        .with("descending", [args.reverse])
-        .with("limit", args.limit.map(|limit| limit.min(LIST_KEYS_MAX)));
+    let query = query.order(&args.sort).descending(args.reverse).with(
+        args.limit.map(|limit| limit.min(LIST_KEYS_MAX)),
+        Search::limit,
+    );
     let mut left = args.limit.map_or(usize::MAX, |limit| limit as usize);
     search(&args.search, Purpose::Names, &query, |mut page| {
         page.entries.truncate(left);
@@ -151,7 +153,7 @@ pub(crate) fn find(args: &FindArgs) -> Result<(), Fatal> {
 }
 
 /// Prints all matches in another order than that of their names. The store would scan everything for each page.
-fn sort_here(args: &FindArgs, query: &CatalogQuery) -> Result<(), Fatal> {
+fn sort_here(args: &FindArgs, query: &Search) -> Result<(), Fatal> {
     struct Found {
         size: u64,
         modified: String,
@@ -204,9 +206,9 @@ pub(crate) fn show_sizes(args: &DuArgs) -> Result<(), Fatal> {
     FormatArgs { json: args.json }.select();
     console::table(&["size", "count", "folder"], "No object matches.");
     let query = if args.summarize {
-        args.search.query().with("limit", [0])
+        args.search.query().limit(0)
     } else {
-        args.search.query().with("group", ["/"])
+        args.search.query().group("/")
     };
     search(&args.search, Purpose::Sums, &query, |mut page| {
         if page.token.is_none() {

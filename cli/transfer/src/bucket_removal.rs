@@ -1,5 +1,8 @@
 //! Removes a bucket, for `cairn rb`.
 
+use cairn_api::route::Route;
+use cairn_api::routes;
+
 use crate::buckets::{BucketVersioning, ListedVersion, VersionPage};
 use crate::listing::decoded;
 use crate::removal::check_is_no_snapshot;
@@ -38,7 +41,7 @@ impl RemoteStore<'_> {
 
     /// Whether a bucket is known to have snapshots. Other stores do not know the request.
     fn has_snapshots(&self, bucket: &str) -> bool {
-        let path = format!("/v1/buckets/{}/snapshots", escaped(bucket));
+        let path = routes::ListSnapshots::new(bucket).target();
         let answer = self.send_at_most(2, "GET", &path, NO_HEADERS, &[]);
         answer.is_ok_and(|answer| answer.json("/snapshots/0").is_some())
     }

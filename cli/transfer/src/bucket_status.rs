@@ -1,6 +1,7 @@
 //! Describes a bucket, for `cairn stat`.
 
 use cairn_api::anonymous::AnonymousReport;
+use cairn_api::routes;
 use cairn_api::usage::Usage;
 use quick_xml::events::Event;
 use serde::Serialize;
@@ -65,7 +66,7 @@ impl RemoteStore<'_> {
             object_lock: self.setting(bucket, "object-lock", "ObjectLockEnabled")?,
             encryption: self.default_encryption(bucket)?,
             anonymous: self.anonymous_access(bucket).unwrap_or_default(),
-            usage: self.look_up("GET", &format!("/v1/buckets/{name}/usage"), &[]),
+            usage: self.look_up(routes::BucketUsage::new(bucket)),
         })
     }
 
@@ -75,8 +76,7 @@ impl RemoteStore<'_> {
     /// # Errors
     /// Another refusal, or no response.
     pub fn anonymous_access(&self, bucket: &str) -> Result<Option<AnonymousReport>> {
-        let path = format!("/v1/buckets/{}/anonymous-access", escaped(bucket));
-        let response = self.send("GET", &path, NO_HEADERS, &[])?;
+        let response = self.request(routes::AnonymousAccess::new(bucket))?;
         let refusal = response.refusal();
         let is_of_cairn = response.json("/error").is_some();
         if is_of_cairn && !refusal.is_denied() && refusal.what != "NotFound" {

@@ -1,25 +1,10 @@
 //! Asks the catalog of a store, for `cairn find` and `cairn du`.
 
 use cairn_api::catalog::{CatalogEntry, CatalogPage};
+use cairn_api::routes;
 use cairn_objects::{Timestamp, VersionId};
 
-use crate::store::NO_HEADERS;
-use crate::{ObjectName, RemoteStore, Result, TransferError, escaped};
-
-/// The parameters of a search.
-#[derive(Clone, Debug, Default)]
-pub struct CatalogQuery(String);
-
-impl CatalogQuery {
-    /// Adds a parameter once for each value.
-    #[must_use]
-    pub fn with(mut self, name: &str, values: impl IntoIterator<Item = impl ToString>) -> Self {
-        for value in values {
-            self.0 += &format!("{name}={}&", escaped(&value.to_string()));
-        }
-        self
-    }
-}
+use crate::{ObjectName, RemoteStore, Result, TransferError};
 
 /// Returns the time of the commit that a version ID of Cairn contains.
 pub(crate) fn commit_time(version_id: Option<&str>) -> Option<Timestamp> {
@@ -53,11 +38,11 @@ impl RemoteStore<'_> {
         object: &ObjectName,
         version_id: &str,
     ) -> Option<Timestamp> {
-        let query = CatalogQuery::default()
-            .with("bucket", [&object.bucket])
-            .with("prefix", [&object.key])
-            .with("versions", [true]);
-        let mut entries = self.search(&query).ok()?.entries.into_iter();
+        let query = routes::Search::new()
+            .bucket(&object.bucket)
+            .prefix(&object.key)
+            .versions(true);
+        let mut entries = self.search(query).ok()?.entries.into_iter();
         let entry = entries.find(|entry| {
             entry.key == object.key && entry.version_id.as_deref() == Some(version_id)
         })?;
@@ -68,8 +53,8 @@ impl RemoteStore<'_> {
     ///
     /// # Errors
     /// The store refuses it or does not answer.
-    pub fn search(&self, query: &CatalogQuery) -> Result<CatalogPage> {
-        let answer = self.send("GET", &format!("/v1/catalog?{}", query.0), NO_HEADERS, &[])?;
+    pub fn search(&self, query: routes::Search) -> Result<CatalogPage> {
+        let answer = self.request(query)?;
         let mut page: CatalogPage = serde_json::from_slice(&answer.success()?.body)
             .map_err(|error| TransferError::new("the answer", error))?;
         page.entries.iter_mut().for_each(show_commit_time);

@@ -7,10 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cairn_api::caller::{PermissionQuestion, Permissions};
-use cairn_api::jobs::{DryRun, DryRunPage, PlannedAction};
+use cairn_api::caller::PermissionQuestion;
+use cairn_api::jobs::{DryRun, PlannedAction};
+use cairn_api::route::{NoContent, Route};
+use cairn_api::routes;
 use cairn_api::usage::Usage;
-use cairn_objects::Timestamp;
+use cairn_model::object_lock::{Governance, Protection, Retention, RetentionClock};
+use cairn_model::quota::{Amount, QuotaUse};
+use cairn_objects::{Code, Timestamp};
 use cairn_world::real::RealClock;
 use cairn_world::{Clock as _, lock};
 use serde::Serialize;
@@ -43,6 +47,7 @@ struct PlannedWrites {
     replaced_bytes: u64,
     /// Whether an upload replaces an object of unknown length.
     has_unknown: bool,
+    may_use_chunks: bool,
 }
 
 /// What a pretended upload replaces.
@@ -55,7 +60,22 @@ pub(crate) enum Replaced {
 
 impl RemoteStore<'_> {
     /// Returns a document of Cairn's JSON API, or `None` if the store does not provide it.
-    pub(crate) fn look_up<T: DeserializeOwned>(
+    pub(crate) fn look_up<R>(&self, route: R) -> Option<R::Response>
+    where
+        R: Route<Request = NoContent, Response: DeserializeOwned>,
+    {
+        self.optional_document(R::DECLARATION.method.name(), &route.target(), &[])
+    }
+
+    fn ask<R>(&self, route: R, question: &R::Request) -> Option<R::Response>
+    where
+        R: Route<Request: Serialize, Response: DeserializeOwned>,
+    {
+        let body = serde_json::to_vec(question).ok()?;
+        self.optional_document(R::DECLARATION.method.name(), &route.target(), &body)
+    }
+
+    fn optional_document<T: DeserializeOwned>(
         &self,
         method: &str,
         path: &str,
@@ -63,10 +83,6 @@ impl RemoteStore<'_> {
     ) -> Option<T> {
         let answer = self.send_at_most(ATTEMPTS, method, path, NO_HEADERS, body);
         serde_json::from_slice(&answer.ok()?.success().ok()?.body).ok()
-    }
-
-    fn ask<T: DeserializeOwned>(&self, path: &str, question: &impl Serialize) -> Option<T> {
-        self.look_up("POST", path, &serde_json::to_vec(question).ok()?)
     }
 
     /// Asks what a delete job would do. Either all targets have a version, or none has.
@@ -94,7 +110,7 @@ impl RemoteStore<'_> {
         };
         let mut failures = JobFailures::new();
         loop {
-            let page: DryRunPage = self.ask("/v1/dry-runs", &question)?;
+            let page = self.ask(routes::DryRunJob, &question)?;
             for change in page.changes {
                 if change.action == PlannedAction::Fail {
                     let reason = change.reason.unwrap_or_default();
@@ -117,9 +133,19 @@ impl RemoteStore<'_> {
         let until = header("x-amz-object-lock-retain-until-date").and_then(Timestamp::from_rfc3339);
         let now = header("date").and_then(Timestamp::from_http_date);
         let now = now.unwrap_or_else(|| Timestamp::from_millis(RealClock::new().wall()));
-        let is_locked = header("x-amz-object-lock-legal-hold") == Some("ON")
-            || until.is_some_and(|until| until.seconds() > now.seconds());
-        is_locked.then(|| TransferError::new("AccessDenied", "Object Lock protects the version"))
+        let clock = RetentionClock {
+            // The date has no milliseconds, and a refusal must be certain.
+            now_ms: now.millis() / 1_000 * 1_000 + 999,
+            is_suspended: false,
+        };
+        let protection = Protection {
+            legal_hold: header("x-amz-object-lock-legal-hold") == Some("ON"),
+            // The mode does not matter, because transfers bypass no retention.
+            retention: until.map(|until| Retention::compliance(until.millis())),
+            site_compliance: None,
+        };
+        let refusal = protection.check_removal(clock, Governance::Enforced).err();
+        refusal.map(|_| TransferError::new("AccessDenied", "Object Lock protects the version"))
     }
 }
 
@@ -144,7 +170,7 @@ impl<'a> Forecast<'a> {
             key: Some(object.key.clone()).filter(|key| !key.is_empty()),
             resource: None,
         };
-        match self.store.ask::<Permissions>("/v1/permissions", &question) {
+        match self.store.ask(routes::Permissions, &question) {
             Some(answer) if answer.allowed.is_empty() && answer.upload_headers.is_empty() => {
                 let why = format!("you lack the permission {action}");
                 return Err(TransferError::new("AccessDenied", why));
@@ -168,10 +194,9 @@ impl<'a> Forecast<'a> {
                     (Some(None), _) => None,
                     // A job deletes objects with a condition, so it can fail where a plain deletion succeeds.
                     (_, None) => self.check_permission("s3:DeleteObject", object).err(),
-                    (Some(Some(reason)), Some(_)) => reason
-                        .split_once(": ")
-                        .filter(|(code, _)| *code == "AccessDenied")
-                        .map(|(code, message)| TransferError::new(code, message)),
+                    (Some(Some(reason)), Some(_)) => Code::AccessDenied
+                        .message_in(reason)
+                        .map(|message| TransferError::new("AccessDenied", message)),
                     (None, Some(id)) => self.store.lock_of(object, id),
                 },
             )
@@ -193,20 +218,24 @@ impl<'a> Forecast<'a> {
         }
     }
 
+    /// Notes that an upload of a dry run is long enough to be sent in chunks.
+    pub(crate) fn plan_chunks(&self) {
+        lock(&self.writes).may_use_chunks = true;
+    }
+
     /// Fails if the uploads of a dry run would exceed a quota, in whichever order they arrive.
     pub(crate) fn check_quotas(&self, bucket: &str) -> Result<()> {
         let writes = *lock(&self.writes);
         if writes.objects == 0 {
             return Ok(());
         }
-        let usage = |kind: &str, name: &str| {
-            let path = format!("/v1/{kind}/{}/usage", escaped(name));
-            self.store.look_up::<Usage>("GET", &path, &[])
-        };
-        let Some(of_bucket) = usage("buckets", bucket) else {
+
+        let Some(of_bucket) = self.store.look_up(routes::BucketUsage::new(bucket)) else {
             return Ok(());
         };
-        let of_account = usage("accounts", &of_bucket.account);
+        let of_account = self
+            .store
+            .look_up(routes::AccountUsage::new(&of_bucket.account));
         let (versions, bytes) = match self.store.versioning(bucket) {
             Ok(BucketVersioning::Enabled) => (writes.objects, writes.bytes),
             _ if writes.has_unknown => return Ok(()),
@@ -215,13 +244,25 @@ impl<'a> Forecast<'a> {
                 writes.bytes.saturating_sub(writes.replaced_bytes),
             ),
         };
-        let exceeds = |used: u64, added: u64, most: Option<u64>| {
-            added > 0 && most.is_some_and(|most| used.saturating_add(added) > most)
+        let quota_use = |usage: Usage| QuotaUse {
+            quota: Amount {
+                bytes: usage.quota.bytes.unwrap_or(0),
+                versions: usage.quota.versions.unwrap_or(0),
+            },
+            stored: Amount {
+                bytes: usage.bytes,
+                versions: usage.versions,
+            },
+            // An upload of chunks can take over or give up the leased chunks of an interrupted upload.
+            leased_bytes: if writes.may_use_chunks {
+                0
+            } else {
+                usage.leased_bytes
+            },
         };
         for (whose, usage) in [("bucket", Some(of_bucket)), ("account", of_account)] {
-            if let Some(usage) = usage
-                && (exceeds(usage.bytes, bytes, usage.quota.bytes)
-                    || exceeds(usage.versions, versions, usage.quota.versions))
+            if usage
+                .is_some_and(|usage| quota_use(usage).is_exceeded_by(Amount { bytes, versions }))
             {
                 let why = format!("the uploads would exceed the quota of the {whose}");
                 return Err(TransferError::new("QuotaExceeded", why));

@@ -9,7 +9,7 @@
 //!
 //! Each module uses only its own layer and those below it:
 //!
-//! | Layer | Modules |
+//! | Layer | Main modules |
 //! |---|---|
 //! | Commands | `folder`, `several`, `single`, `copy`, `rename`, `undo`, `bucket_removal`, `removal`, `status` |
 //! | One file | `download`, `upload`, `delta`, `comparison`, `plain` |
@@ -61,7 +61,7 @@ pub use attributes::WantedAttributes;
 pub use bucket_removal::BucketRemoval;
 pub use bucket_status::BucketStatus;
 pub use buckets::BucketVersioning;
-pub use catalog::{CatalogQuery, show_commit_time};
+pub use catalog::show_commit_time;
 pub use error::TransferError;
 pub use filter::{NameFilter, NameRule};
 pub use folder::FolderOptions;

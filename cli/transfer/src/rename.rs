@@ -7,10 +7,11 @@ mod job;
 mod tests;
 
 use cairn_api::commits::{Commit, CommitAction, CommitCopy, CommitOperation, Committed};
+use cairn_api::routes;
 use cairn_world::Entropy as _;
 use cairn_world::real::OsEntropy;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 pub use self::folder::{MovedFolder, StartedMove};
 use crate::store::NO_HEADERS;
@@ -128,8 +129,10 @@ impl MoveOrder<'_> {
                 if_match: None,
                 if_none_match: (!self.overwrites).then(|| "*".to_owned()),
             };
-            let path = format!("/v1/buckets/{}/commit", escaped(&from.bucket));
-            let answer = self.post(&path, &Commit::new(Some(token), &[operation]))?;
+            let commit = Commit::new(Some(token), &[operation]);
+            let answer = self
+                .store
+                .submit(routes::Commit::new(&from.bucket), &commit)?;
             let committed: Committed = read(answer)?;
             return Ok(committed.results.first().and_then(|one| one.replaced));
         }
@@ -159,12 +162,6 @@ impl MoveOrder<'_> {
         } else {
             Err(answer.refusal())
         }
-    }
-
-    fn post(&self, path: &str, document: &impl Serialize) -> Result<StoreAnswer> {
-        let body = serde_json::to_vec(document)
-            .map_err(|error| TransferError::new("the request", error))?;
-        self.store.send("POST", path, NO_HEADERS, &body)
     }
 
     fn object(&self, key: &str) -> ObjectName {

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cairn_api::route::{NoContent, Route};
 use cairn_digest::{Md5, Sha256};
 use cairn_world::real::{OsEntropy, RealClock};
 use cairn_world::{Clock as _, Entropy as _, lock};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quick_xml::events::Event;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::retries::{self, StoreOutage};
@@ -397,6 +398,32 @@ impl<'a> RemoteStore<'a> {
     ) -> Result<StoreAnswer> {
         let headers = with_md5(HeaderList::new(), document);
         self.send(method, path, &headers, document.as_bytes())
+    }
+
+    /// Calls a route of the JSON API that takes no document.
+    pub(crate) fn request<R: Route<Request = NoContent>>(&self, route: R) -> Result<StoreAnswer> {
+        self.send(
+            R::DECLARATION.method.name(),
+            &route.target(),
+            NO_HEADERS,
+            &[],
+        )
+    }
+
+    /// Calls a route of the JSON API with a document.
+    pub(crate) fn submit<R: Route<Request: Serialize>>(
+        &self,
+        route: R,
+        document: &R::Request,
+    ) -> Result<StoreAnswer> {
+        let body = serde_json::to_vec(document)
+            .map_err(|error| TransferError::new("the request", error))?;
+        self.send(
+            R::DECLARATION.method.name(),
+            &route.target(),
+            NO_HEADERS,
+            &body,
+        )
     }
 
     /// Also limits the number of attempts, for a request that the transfer can do without.

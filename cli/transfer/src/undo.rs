@@ -5,13 +5,12 @@
 mod folder;
 
 use cairn_api::objects::VersionRestore;
+use cairn_api::routes;
 use cairn_objects::Timestamp;
 use serde::Serialize;
-use serde_json::json;
 
 use crate::buckets::VersionPage;
 use crate::listing::decoded;
-use crate::store::NO_HEADERS;
 use crate::{
     BucketVersioning, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped,
 };
@@ -102,16 +101,14 @@ impl TransferRun<'_> {
         if self.is_dry {
             self.forecast.check_permission("s3:PutObject", object)?;
         } else {
-            let restore = json!(VersionRestore {
+            let restore = VersionRestore {
                 key: object.key.clone(),
                 version_id: version_id.to_owned(),
                 if_latest,
-            });
-            let path = format!("/v1/buckets/{}/restore-version", escaped(&object.bucket));
-            let body = restore.to_string();
+            };
             let answer = self
                 .store
-                .send("POST", &path, NO_HEADERS, body.as_bytes())?;
+                .submit(routes::RestoreVersion::new(&object.bucket), &restore)?;
             match answer.confirmation() {
                 Err(error) if error.what == "NotFound" || answer.json("/error").is_none() => {
                     return Err(TransferError::new(NEEDS_CAIRN, error));

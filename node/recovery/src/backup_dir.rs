@@ -16,6 +16,8 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cairn_api::route::Route;
+use cairn_api::routes;
 use cairn_dirs::layout::SHARDS;
 use cairn_host::{Fatal, files};
 use cairn_metadata::snapshot::{
@@ -187,7 +189,7 @@ impl BackupDir {
                 .truncate(true)
                 .mode(files::SECRET);
             let mut to = options.open(&partial).map_err(fail)?;
-            let len = io::copy(&mut requests("/v1/backup")?, &mut to).map_err(fail)?;
+            let len = io::copy(&mut requests(&routes::Backup.target())?, &mut to).map_err(fail)?;
             to.sync_all().map_err(fail)?;
             let cluster_id = verify(File::open(&partial).map_err(fail)?)?;
             self.claim(cluster_id, self.source.map_or(0, |source| source.voter))?;
@@ -250,9 +252,12 @@ impl RemoteCheckpoint<'_> {
         mut take: impl FnMut(&[u8]) -> Result<(), Fatal>,
     ) -> Result<(), Fatal> {
         let Self { id, voter, .. } = self;
-        let body = (self.requests)(&format!(
-            "/v1/backup/checkpoint?id={id}&length={length}&offset={offset}&voter={voter}"
-        ))?;
+        let route = routes::BackupCheckpoint::new()
+            .id(*id)
+            .length(length)
+            .offset(offset)
+            .voter(*voter);
+        let body = (self.requests)(&route.target())?;
         let fail = |error| Fatal::new(FAILED, error);
         let wrong_length = || Fatal::new(FAILED, "the store has sent a wrong number of bytes");
         let mut parts = BackupFile::open(body).map_err(fail)?;

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_api::imports::{IamDifferences, ImportedIam, RemovedIam};
+use cairn_api::route::Route;
+use cairn_api::routes;
 use cairn_dirs::credentials::Credentials;
 use cairn_gateway::{Gateway, OwnRequest};
 use cairn_host::Fatal;
@@ -27,6 +29,14 @@ struct RootAccount {
 }
 
 impl RootAccount {
+    fn request<R: Route<Response: DeserializeOwned>>(
+        &self,
+        route: R,
+        body: Vec<u8>,
+    ) -> Result<R::Response, Fatal> {
+        read(&self.send(R::DECLARATION.method.name(), &route.target(), body)?)
+    }
+
     fn send(&self, method: &str, path: &str, body: Vec<u8>) -> Result<Answer, Fatal> {
         self.send_as(
             (&self.root.access_key, &self.root.secret_key),
@@ -87,25 +97,22 @@ impl IamTarget for RootAccount {
     }
 
     fn try_keys(&self, access_key: &str, secret_key: &str) -> Result<(), Fatal> {
-        read::<Value>(&self.send_as((access_key, secret_key), "GET", "/v1/caller", Vec::new())?)
-            .map(drop)
+        let (keys, target) = ((access_key, secret_key), routes::Caller.target());
+        read::<Value>(&self.send_as(keys, "GET", &target, Vec::new())?).map(drop)
     }
 
     fn removed(&self) -> Result<RemovedIam, Fatal> {
-        read(&self.send("GET", &format!("/v1/import/iam/{ROOT}"), Vec::new())?)
+        self.request(routes::RemovedIam::new(ROOT), Vec::new())
     }
 
     fn record(&self, imported: &ImportedIam) -> Result<IamDifferences, Fatal> {
-        read(&self.send(
-            "POST",
-            &format!("/v1/import/iam/{ROOT}"),
-            json!(imported).to_string().into_bytes(),
-        )?)
+        let body = json!(imported).to_string().into_bytes();
+        self.request(routes::RecordImportedIam::new(ROOT), body)
     }
 
     fn call(&self, operation: &str, parameters: &Value) -> Result<Value, Fatal> {
-        let path = format!("/v1/accounts/{ROOT}/{operation}");
-        read(&self.send("POST", &path, parameters.to_string().into_bytes())?)
+        let route = routes::IamOfAccount::new(ROOT, operation);
+        Ok(self.request(route, parameters.to_string().into_bytes())?.0)
     }
 
     fn call_mc(&self, method: &str, path: &str, document: &Value) -> Result<(), Fatal> {

@@ -5,13 +5,14 @@
 //! all other files, because the file can have been renamed.
 
 use cairn_api::changes::Change;
+use cairn_api::route::Route;
+use cairn_api::routes;
 use cairn_model::RowVersion;
 use cairn_objects::Timestamp;
 
 use super::FolderCopy;
 use crate::files::OpenFile;
 use crate::listing::decoded;
-use crate::store::NO_HEADERS;
 use crate::{RemoteStore, Result, comparison, escaped, workers};
 
 /// The number of the newest versions of a key with which a file is compared.
@@ -81,24 +82,20 @@ impl FolderCopy<'_> {
     fn check_history(&self, store: &RemoteStore<'_>, time: &str) -> Result<(), &'static str> {
         // A time without a fraction means the end of its second.
         let time = millis(time).ok_or(TRIMMED)? + if time.contains('.') { 0 } else { 999 };
-        let read = |after: &str| -> Option<Vec<Change>> {
-            let path = format!("/v1/changes?bucket={}{after}", escaped(&self.prefix.bucket));
-            let answer = store.send("GET", &path, NO_HEADERS, &[]);
+        let read = |after: Option<&str>| -> Option<Vec<Change>> {
+            let route = routes::Changes::new().bucket(&self.prefix.bucket);
+            let answer = store.request(route.with(after, routes::Changes::after));
             let body = answer.ok()?.success().ok()?.body;
             let lines = serde_json::Deserializer::from_slice(&body).into_iter::<Change>();
             lines.collect::<Result<_, _>>().ok()
         };
-        let end = read("&after=now").and_then(|mut lines| lines.pop());
+        let end = read(Some("now")).and_then(|mut lines| lines.pop());
         let end = end.ok_or(UNREADABLE)?.position;
         let mut position = String::new();
         // Positions have one length, and sort by their time.
         while position < end {
-            let after = if position.is_empty() {
-                String::new()
-            } else {
-                format!("&after={}", escaped(&position))
-            };
-            let lines = read(&after)
+            let after = (!position.is_empty()).then_some(position.as_str());
+            let lines = read(after)
                 .filter(|lines| lines.last().is_some_and(|last| last.position > position));
             for change in lines.ok_or(UNREADABLE)? {
                 let begins_late = position.is_empty() && time_of(&change.position) > time;

@@ -4,14 +4,13 @@
 //! the command looks up which names exist, and whether an object that replaces another one can be read.
 
 use cairn_api::jobs::{DryRun, DryRunPage, PlannedAction, PlannedChange};
+use cairn_api::routes;
 
 use super::{MoveOrder, MovedFolder, MovedObject, NAME_TAKEN, NO_SOURCE, job, read};
 use crate::attributes::ENCRYPTION;
 use crate::head::{data_check, doubts_data};
 use crate::store::NO_HEADERS;
 use crate::{HeaderList, ObjectName, Result, TransferError};
-
-const PATH: &str = "/v1/dry-runs";
 
 impl MoveOrder<'_> {
     /// Returns what [`MoveOrder::rename_object`] would do.
@@ -48,7 +47,11 @@ impl MoveOrder<'_> {
                 order.count_planned(change, &mut planned, report);
             }
             next = match page.next {
-                Some(after) => Some(read(order.post(PATH, &order.dry_run(Some(after)))?)?),
+                Some(after) => Some(read(
+                    order
+                        .store
+                        .submit(routes::DryRunJob, &order.dry_run(Some(after)))?,
+                )?),
                 None => None,
             };
         }
@@ -79,7 +82,7 @@ impl MoveOrder<'_> {
         if self.denial_to_follow(&job::new_name())?.is_some() {
             return Ok(None);
         }
-        let answer = self.post(PATH, &self.dry_run(None))?;
+        let answer = self.store.submit(routes::DryRunJob, &self.dry_run(None))?;
         if matches!(answer.status, 403 | 404 | 501) {
             return Ok(None);
         }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use cairn_api::jobs::{Job, NewJob};
+use cairn_api::routes;
 use cairn_api::states::JobState;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use super::{MoveOrder, MovedFolder, random_text, read};
-use crate::store::NO_HEADERS;
-use crate::{Result, StoreAnswer, TransferError};
+use crate::{Result, TransferError};
 
 pub(super) const KIND: &str = "move";
 /// The pauses between two requests for the state of a job grow, so that a small folder is done soon.
@@ -33,14 +33,9 @@ fn state(job: &Job) -> String {
 }
 
 impl MoveOrder<'_> {
-    fn get_job(&self, path: &str) -> Result<StoreAnswer> {
-        self.store
-            .send("GET", &format!("/v1/jobs/{path}"), NO_HEADERS, &[])
-    }
-
     /// Returns the refusal if the user may not see a job. Such a user would never learn the result.
     pub(super) fn denial_to_follow(&self, name: &str) -> Result<Option<TransferError>> {
-        let described = self.get_job(name)?;
+        let described = self.store.request(routes::ShowJob::new(name))?;
         Ok((described.status == 403).then(|| described.refusal()))
     }
 
@@ -65,7 +60,8 @@ impl MoveOrder<'_> {
             ..NewJob::default()
         };
         let answer = self
-            .post("/v1/jobs", &job)
+            .store
+            .submit(routes::SubmitJob, &job)
             .map_err(|error| out_of_sight(&name, &error))?;
         match answer.success() {
             Err(error) if error.is_denied() => Ok(JobSubmission::Denied(error)),
@@ -106,7 +102,7 @@ impl MoveOrder<'_> {
         let mut pause = PAUSE_MIN;
         let mut was_paused = false;
         loop {
-            let job: Job = read(self.get_job(name)?)?;
+            let job: Job = read(self.store.request(routes::ShowJob::new(name))?)?;
             output.status(&format!(
                 "{}: {} moved, {} skipped, {} failed",
                 state(&job),
@@ -130,7 +126,10 @@ impl MoveOrder<'_> {
     }
 
     fn report_failures(&self, name: &str) -> Result<()> {
-        let report = self.get_job(&format!("{name}/failures"))?.success()?;
+        let report = self
+            .store
+            .request(routes::JobFailures::new(name))?
+            .success()?;
         for line in String::from_utf8_lossy(&report.body).lines().skip(1) {
             // Keys are percent-encoded, so only the message can have a comma.
             let columns: Vec<_> = line.splitn(5, ',').collect();

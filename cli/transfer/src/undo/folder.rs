@@ -6,11 +6,13 @@
 
 use std::collections::BTreeMap;
 
+use cairn_api::route::Route;
+use cairn_api::routes;
 use cairn_objects::Timestamp;
 
 use super::{NEEDS_CAIRN, NO_VERSION_LEFT, Undone, UndoneChange};
 use crate::catalog::with_fraction;
-use crate::{CatalogQuery, ObjectName, Result, TransferError, TransferRun, workers};
+use crate::{ObjectName, Result, TransferError, TransferRun, workers};
 
 /// Deletions are counted in slots of this length.
 const SLOT_MS: u64 = 100;
@@ -148,15 +150,18 @@ impl TransferRun<'_> {
         folder: &ObjectName,
         mut step: impl FnMut(Vec<KeyDeletion>) -> Result<()>,
     ) -> Result<()> {
-        let query = CatalogQuery::default()
-            .with("bucket", [&folder.bucket])
-            .with("prefix", [&folder.key])
-            .with("versions", [true]);
+        let query = routes::Search::new()
+            .bucket(&folder.bucket)
+            .prefix(&folder.key)
+            .versions(true);
         // The versions of a key come newest first, and can continue on the next page.
         let mut open: Option<KeyDeletion> = None;
         let mut token: Option<String> = None;
         loop {
-            let page = match self.store.search(&query.clone().with("token", &token)) {
+            let page = match self
+                .store
+                .search(query.clone().with(token.as_deref(), routes::Search::token))
+            {
                 Err(error) if token.is_none() && !error.is_denied() => {
                     return Err(TransferError::new(NEEDS_CAIRN, error));
                 }

@@ -1,5 +1,7 @@
 //! The service `cairn.v1.Catalog`.
 
+use cairn_api::route::Route;
+use cairn_api::routes;
 use http::Method;
 
 use crate::call::{IncomingCall, SHORT_MESSAGE_LEN};
@@ -10,7 +12,7 @@ use crate::reply::{self, CallReply};
 
 pub(crate) const SERVICE: &str = "cairn.v1.Catalog";
 
-const CATALOG: &str = "/v1/catalog";
+const CATALOG: &str = routes::Search::DECLARATION.path;
 
 pub(crate) async fn answer(mut call: IncomingCall, method: &str) -> CallReply {
     call.authenticate(CATALOG).await?;

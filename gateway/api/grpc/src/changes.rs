@@ -1,5 +1,7 @@
 //! The service `cairn.v1.Changes`.
 
+use cairn_api::route::Route;
+use cairn_api::routes;
 use futures_util::{StreamExt as _, stream};
 use http::Method;
 use http_body_util::BodyExt as _;
@@ -13,7 +15,7 @@ use crate::{documents, refusal};
 
 pub(crate) const SERVICE: &str = "cairn.v1.Changes";
 
-const CHANGES: &str = "/v1/changes";
+const CHANGES: &str = routes::Changes::DECLARATION.path;
 
 pub(crate) async fn answer(mut call: IncomingCall, method: &str) -> CallReply {
     call.authenticate(CHANGES).await?;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_api::route::Route;
+use cairn_api::routes;
 use cairn_api::states::JobState;
 use cairn_model::{DomainId, limits};
 use cairn_service::account_shares::Place;
@@ -18,7 +20,7 @@ use crate::{documents, refusal};
 
 pub(crate) const SERVICE: &str = "cairn.v1.Jobs";
 
-const JOBS: &str = "/v1/jobs";
+const JOBS: &str = routes::ListJobs::DECLARATION.path;
 /// The time between two looks at a job that is watched.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
