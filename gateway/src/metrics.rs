@@ -20,10 +20,11 @@ use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use cairn_admin::history::{History, Totals};
+use cairn_api::usage::Usage;
 use cairn_model::NodeId;
 use cairn_s3::Timestamp;
 use cairn_service::cluster::ClusterInfo;
-use cairn_service::usage::{Holders, Usage};
+use cairn_service::usage::Holders;
 use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry, catalog};
 use cairn_world::{read_lock, write_lock};
 

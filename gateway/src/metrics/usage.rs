@@ -4,7 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use cairn_service::usage::{Holders, Usage};
+use cairn_api::usage::Usage;
+use cairn_service::usage::Holders;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 
 /// A gauge, and how to read its value. Without a value there is no series.
@@ -14,7 +15,9 @@ const OF_BUCKETS: [Series; 5] = [
     (catalog::BUCKET_BYTES, |usage| Some(usage.bytes)),
     (catalog::BUCKET_OBJECTS, |usage| Some(usage.objects)),
     (catalog::BUCKET_VERSIONS, |usage| Some(usage.versions)),
-    (catalog::BUCKET_OPEN_UPLOAD_BYTES, open_upload_bytes),
+    (catalog::BUCKET_OPEN_UPLOAD_BYTES, |usage| {
+        usage.open_upload_bytes
+    }),
     (catalog::BUCKET_QUOTA_BYTES, |usage| usage.quota.bytes),
 ];
 
@@ -25,13 +28,11 @@ const OF_ACCOUNTS: [Series; 6] = [
     (catalog::ACCOUNT_BYTES, |usage| Some(usage.bytes)),
     (catalog::ACCOUNT_OBJECTS, |usage| Some(usage.objects)),
     (catalog::ACCOUNT_VERSIONS, |usage| Some(usage.versions)),
-    (catalog::ACCOUNT_OPEN_UPLOAD_BYTES, open_upload_bytes),
+    (catalog::ACCOUNT_OPEN_UPLOAD_BYTES, |usage| {
+        usage.open_upload_bytes
+    }),
     (catalog::ACCOUNT_QUOTA_BYTES, |usage| usage.quota.bytes),
 ];
-
-fn open_upload_bytes(usage: &Usage) -> Option<u64> {
-    usage.open_uploads.map(|open| open.bytes)
-}
 
 /// Replaces the series of the buckets or accounts.
 pub(super) fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
@@ -55,7 +56,7 @@ pub(super) fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
 
 #[cfg(test)]
 mod tests {
-    use cairn_service::usage::{OpenUploads, Quota};
+    use cairn_api::usage::Quota;
     use cairn_telemetry::prometheus;
 
     use super::*;
@@ -64,7 +65,7 @@ mod tests {
         Usage {
             name: name.to_owned(),
             bytes: 7,
-            open_uploads: Some(OpenUploads { count: 1, bytes: 3 }),
+            open_upload_bytes: Some(3),
             quota: Quota {
                 bytes: quota,
                 versions: None,

@@ -72,7 +72,7 @@ pub struct Cluster {
 }
 
 /// A faulty part.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterFault {
     /// The ID of the process.
     pub node: String,
@@ -92,7 +92,7 @@ pub struct ClusterFault {
 }
 
 /// The result of a metadata audit, which the leader runs once a day.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MetadataAudit {
     /// When the audit ended, in milliseconds since 1970.
     pub finished_ms: u64,

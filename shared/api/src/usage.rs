@@ -19,7 +19,7 @@ pub struct NewQuota {
 }
 
 /// A quota. Without numbers it limits nothing.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Quota {
     /// The most bytes in all versions.
     pub bytes: Option<u64>,
@@ -28,7 +28,7 @@ pub struct Quota {
 }
 
 /// What a bucket or an account contains.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Usage {
     /// The bucket or the account.
     pub name: String,

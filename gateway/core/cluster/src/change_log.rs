@@ -1,5 +1,6 @@
 //! How much the change log keeps.
 
+use cairn_api::changes::ChangeLog;
 use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_objects::{S3Error, Timestamp};
@@ -7,19 +8,6 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use crate::ClusterControl;
-
-/// The change log and its limits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChangeLogInfo {
-    /// The number of changes in the log.
-    pub changes: u64,
-    /// The time of the oldest change. `None` if there is none.
-    pub oldest: Option<Timestamp>,
-    /// The most changes that the log keeps.
-    pub keep_changes: u64,
-    /// How long the log keeps a change, in seconds.
-    pub keep_seconds: u64,
-}
 
 /// New limits of the change log. `None` leaves a limit as it is, and 0 stands for the default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,13 +24,14 @@ impl ClusterControl<'_> {
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
-    pub async fn change_log(&self) -> Result<ChangeLogInfo, S3Error> {
+    pub async fn change_log(&self) -> Result<ChangeLog, S3Error> {
         let limits = self.read_cluster().await?.change_log.unwrap_or_default();
         let log = self.read_status().await?.change_log.unwrap_or_default();
         let or = |chosen: u64, default: u64| if chosen == 0 { default } else { chosen };
-        Ok(ChangeLogInfo {
+        Ok(ChangeLog {
             changes: log.changes,
-            oldest: (log.oldest_ms != 0).then(|| Timestamp::from_millis(log.oldest_ms)),
+            oldest: (log.oldest_ms != 0)
+                .then(|| Timestamp::from_millis(log.oldest_ms).to_iso8601()),
             keep_changes: or(limits.changes, limits::CHANGES_KEPT_MAX),
             keep_seconds: or(limits.age_ms, limits::CHANGES_KEPT_MS) / 1_000,
         })
@@ -53,7 +42,7 @@ impl ClusterControl<'_> {
     /// # Errors
     /// `InvalidArgument` for limits that are too high, and `ServiceUnavailable`.
     #[boxed]
-    pub async fn keep_changes(&self, keep: KeepChanges) -> Result<ChangeLogInfo, S3Error> {
+    pub async fn keep_changes(&self, keep: KeepChanges) -> Result<ChangeLog, S3Error> {
         let cluster = self.read_cluster().await?;
         check("changes", keep.changes, limits::CHANGES_KEPT_HIGHEST)?;
         let longest = limits::CHANGES_KEPT_LONGEST_MS / 1_000;

@@ -1,81 +1,60 @@
 //! The faulty parts that the processes have reported, each with its machine.
 
+use cairn_api::cluster::ClusterFault;
 use cairn_api::states::ClusterFaultKind;
 use cairn_wire::metadata as wire;
 use cairn_world::FaultKind;
 
 const AFTER_LOSS: &str = "Replace the disk as in the runbook \"Replace a failed disk\", or restart the process without this directory";
 
-/// A part of a process that does not work as it should. The texts come from that process.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FaultInfo {
-    /// The process.
-    pub node: u64,
-    /// Its address. It is empty for a gateway and for a single server.
-    pub address: String,
-    pub kind: ClusterFaultKind,
-    /// The directory, the peer or the resource.
-    pub part: String,
-    /// What was observed, and what it means for the data.
-    pub problem: String,
-    /// What the operator can do.
-    pub remedy: String,
-    /// All of this in a line that names the machine.
-    pub warning: String,
+/// Lists the faults in a status. A single server has no nodes in `cluster`.
+pub(super) fn all(cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Vec<ClusterFault> {
+    let mut all = Vec::new();
+    for process in &status.health {
+        let faults = process.health.iter().flat_map(|health| &health.faults);
+        all.extend(faults.map(|fault| {
+            let mut fault = fault.clone();
+            if let Some(why) = departure(process.node, &fault, cluster, status) {
+                fault.remedy = format!("{why}. {AFTER_LOSS}");
+            }
+            describe(process.node, &cluster.nodes, &fault)
+        }));
+    }
+    all.sort_by(|one, other| (&one.address, &one.node).cmp(&(&other.address, &other.node)));
+    all
 }
 
-impl FaultInfo {
-    /// Lists the faults in a status. A single server has no nodes in `cluster`.
-    pub(super) fn all(cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Vec<Self> {
-        let mut all = Vec::new();
-        for process in &status.health {
-            let faults = process.health.iter().flat_map(|health| &health.faults);
-            all.extend(faults.map(|fault| {
-                let mut fault = fault.clone();
-                if let Some(why) = departure(process.node, &fault, cluster, status) {
-                    fault.remedy = format!("{why}. {AFTER_LOSS}");
-                }
-                Self::new(process.node, &cluster.nodes, &fault)
-            }));
+fn describe(node: u64, members: &[wire::Node], fault: &wire::Fault) -> ClusterFault {
+    let member = members.iter().find(|member| member.node == node);
+    let has_address = |member: &wire::Node| member.address == fault.part;
+    let machine = match member {
+        None => String::new(),
+        Some(member) if member.address.is_empty() => format!("node {node:016x}: "),
+        Some(member) => format!("{}: ", member.address),
+    };
+    let kind = ClusterFaultKind::named(&fault.kind);
+    let subject = match kind {
+        ClusterFaultKind::Clock
+        | ClusterFaultKind::Resource
+        | ClusterFaultKind::Variable
+        | ClusterFaultKind::Ldap => fault.part.clone(),
+        ClusterFaultKind::Link if member.is_some_and(has_address) => "incoming calls".to_owned(),
+        ClusterFaultKind::Link if members.iter().any(has_address) => {
+            format!("link to {}", fault.part)
         }
-        all.sort_by(|one, other| (&one.address, one.node).cmp(&(&other.address, other.node)));
-        all
-    }
-
-    fn new(node: u64, members: &[wire::Node], fault: &wire::Fault) -> Self {
-        let member = members.iter().find(|member| member.node == node);
-        let has_address = |member: &wire::Node| member.address == fault.part;
-        let machine = match member {
-            None => String::new(),
-            Some(member) if member.address.is_empty() => format!("node {node:016x}: "),
-            Some(member) => format!("{}: ", member.address),
-        };
-        let kind = ClusterFaultKind::named(&fault.kind);
-        let subject = match kind {
-            ClusterFaultKind::Clock
-            | ClusterFaultKind::Resource
-            | ClusterFaultKind::Variable
-            | ClusterFaultKind::Ldap => fault.part.clone(),
-            ClusterFaultKind::Link if member.is_some_and(has_address) => {
-                "incoming calls".to_owned()
-            }
-            ClusterFaultKind::Link if members.iter().any(has_address) => {
-                format!("link to {}", fault.part)
-            }
-            // An address that is not committed yet can be that of the process or of a peer.
-            ClusterFaultKind::Link => format!("address {}", fault.part),
-            _ => format!("{} {}", kind.name().replace('-', " "), fault.part),
-        };
-        let address = member.map(|member| member.address.clone());
-        Self {
-            node,
-            address: address.unwrap_or_default(),
-            kind,
-            part: fault.part.clone(),
-            problem: fault.problem.clone(),
-            remedy: fault.remedy.clone(),
-            warning: format!("{machine}{subject}: {}. {}", fault.problem, fault.remedy),
-        }
+        // An address that is not committed yet can be that of the process or of a peer.
+        ClusterFaultKind::Link => format!("address {}", fault.part),
+        _ => format!("{} {}", kind.name().replace('-', " "), fault.part),
+    };
+    let address = member.map(|member| member.address.clone());
+    ClusterFault {
+        node: format!("{node:016x}"),
+        address: address.unwrap_or_default(),
+        kind,
+        part: fault.part.clone(),
+        problem: fault.problem.clone(),
+        remedy: fault.remedy.clone(),
+        warning: format!("{machine}{subject}: {}. {}", fault.problem, fault.remedy),
     }
 }
 
@@ -143,7 +122,7 @@ mod tests {
             nodes: members.unwrap_or_default(),
             ..Default::default()
         };
-        FaultInfo::all(&cluster, &status).remove(0).warning
+        all(&cluster, &status).remove(0).warning
     }
 
     #[test]
@@ -222,8 +201,7 @@ mod tests {
             }],
             ..Default::default()
         };
-        let remedy =
-            |cluster: &wire::ClusterAnswer| FaultInfo::all(cluster, &status).remove(0).remedy;
+        let remedy = |cluster: &wire::ClusterAnswer| all(cluster, &status).remove(0).remedy;
         let mut cluster = wire::ClusterAnswer {
             partitions: vec![wire::PartitionRow::default()],
             ..Default::default()

@@ -3,15 +3,14 @@
 //! The members and their partitions come from the state machine. The state of nodes and disks is what the nodes
 //! reported last to one metadata replica.
 
+use cairn_api::cluster::{ClusterFault, MetadataAudit};
 use cairn_api::states::NodeRole;
 use cairn_boxed::boxed;
 use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
-use super::{
-    BuildInfo, CapacityInfo, ClockInfo, FaultInfo, RepairInfo, capacity, codings, survival,
-};
+use super::{BuildInfo, CapacityInfo, ClockInfo, RepairInfo, capacity, codings, faults, survival};
 use crate::tolerance::{ToleranceFacts, ToleranceInfo};
 use crate::{ClusterControl, tuning};
 
@@ -39,9 +38,9 @@ pub struct ClusterInfo {
     /// What waits because of the clock, and what the operator can do.
     pub clock_notice: Option<String>,
     /// The faulty parts that the running processes report.
-    pub faults: Vec<FaultInfo>,
+    pub faults: Vec<ClusterFault>,
     /// The result of the last metadata audit.
-    pub audit: Option<AuditInfo>,
+    pub audit: Option<MetadataAudit>,
     /// The program of a server, which is a whole store in one process and has no nodes.
     pub server_build: Option<BuildInfo>,
     /// The resources that such a server uses.
@@ -58,19 +57,6 @@ pub struct ClusterInfo {
     pub repair: Option<RepairInfo>,
     /// How much the cluster can hold. Unknown before it is founded.
     pub capacity: Option<CapacityInfo>,
-}
-
-/// The result of a metadata audit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AuditInfo {
-    /// When it ended, in milliseconds since 1970.
-    pub finished_ms: u64,
-    /// How long it took, in milliseconds.
-    pub took_ms: u64,
-    /// The number of rows that it read.
-    pub rows: u64,
-    /// The number of references and counters that do not agree.
-    pub discrepancies: u64,
 }
 
 /// A node.
@@ -221,8 +207,8 @@ impl ClusterInfo {
             is_unreleased: cluster.is_unreleased,
             encrypts: cluster.safeguards.as_ref().is_some_and(|set| set.encrypts),
             clock_notice: ClockInfo::new(cluster, status).notice,
-            faults: FaultInfo::all(cluster, status),
-            audit: status.mark.as_ref().map(AuditInfo::new),
+            faults: faults::all(cluster, status),
+            audit: status.mark.as_ref().map(describe_audit),
             survival,
             tolerance: None,
             repair: repair.map(|repair| RepairInfo::new(repair, cluster, &nodes, &disks)),
@@ -248,14 +234,12 @@ fn process_usage(node: u64, status: &wire::StatusAnswer) -> Option<wire::Process
     report.health.as_ref()?.process
 }
 
-impl AuditInfo {
-    fn new(mark: &wire::MarkStatus) -> Self {
-        Self {
-            finished_ms: mark.finished_ms,
-            took_ms: mark.took_ms,
-            rows: mark.rows,
-            discrepancies: mark.discrepancies,
-        }
+fn describe_audit(mark: &wire::MarkStatus) -> MetadataAudit {
+    MetadataAudit {
+        finished_ms: mark.finished_ms,
+        took_ms: mark.took_ms,
+        rows: mark.rows,
+        discrepancies: mark.discrepancies,
     }
 }
 

@@ -58,12 +58,11 @@ use cairn_wire::metadata as wire;
 
 pub use build::BuildInfo;
 pub use capacity::CapacityInfo;
-pub use change_log::{ChangeLogInfo, KeepChanges};
+pub use change_log::KeepChanges;
 pub use classes::ClassCoding;
 pub use clock::ClockInfo;
 pub use codings::{CodingChange, PlannedCoding, awaited};
-pub use faults::FaultInfo;
-pub use info::{AuditInfo, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
+pub use info::{ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
 pub use leaving::{LeaveDisk, LoseNode};
 pub use member_watch::{MemberState, MemberWatch};
 pub use refusal::{ClusterError, Obstacle};

@@ -21,7 +21,7 @@ use crate::Identities;
 use crate::caller::Identity;
 use crate::rates::RateLimits;
 
-pub use change::{NewUser, ROOT, ROOT_KEY_SOURCE, UserError, UserInfo};
+pub use change::{ROOT, ROOT_KEY_SOURCE, UserError};
 pub use key_history::KeyHistory;
 pub(crate) use key_use::KeyUses;
 pub(crate) use secrets::KnownKey;

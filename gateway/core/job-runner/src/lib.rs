@@ -39,13 +39,12 @@ mod tuning;
 
 pub use dry_run::{DryRun, DryRunStep};
 pub use finished::Repetition;
-pub use info::{JobInfo, JobStatus};
 pub use kind::{
     AfterRest, CancelledJob, Effect, Failure, HealedVersion, Interim, Kind, Next, ObjectChange,
     Prepared, SharedWork, Step, Submission, Tally, Work,
 };
-pub use manage::{JobError, NewJob, Steer};
-pub use progress::{Accuracy, Destination};
+pub use manage::{JobError, Steer};
+pub use progress::Destination;
 pub use report::ENCODED;
 pub use rivals::Remains;
 pub use rows::{

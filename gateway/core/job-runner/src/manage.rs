@@ -6,6 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_api::jobs::{Job, NewJob, ReportDestination};
+use cairn_api::states::JobState;
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause};
@@ -16,11 +18,11 @@ use cairn_objects::{Code, S3Error};
 use cairn_policy::Resource;
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
+use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{JobState, Refusal};
 use serde_json::Value;
 
-use super::info::{JobInfo, JobStatus};
+use super::info::describe;
 use super::kind::{CancelledJob, Kind, Prepared, Submission};
 use super::progress::{self, Accuracy, Destination, Order, Progress};
 use super::submitter::{KeyRule, Standing, Submitter};
@@ -48,21 +50,6 @@ const STEER: Needed = Needed {
     of_user: "s3:UpdateJobStatus",
     of_operator: OperatorAction::ManageJobs,
 };
-
-/// A job that is being submitted.
-#[derive(Clone, Debug)]
-pub struct NewJob {
-    /// The kind.
-    pub kind: String,
-    /// The name. Without one, the job gets a unique name.
-    pub name: Option<String>,
-    /// What the job is to do.
-    pub specification: Value,
-    /// The part of the time in which the job works, in percent.
-    pub share: Option<u32>,
-    /// Where the list of failures is written.
-    pub report: Option<Destination>,
-}
 
 /// What happens to a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,7 +145,7 @@ impl Jobs {
     /// # Errors
     /// `Invalid`, `NameTaken`, `TooMany`; `AccessDenied` without `s3:CreateJob`, and those of [`Kind::prepare`].
     #[boxed]
-    pub async fn submit(&self, origin: &Origin, new: NewJob) -> Result<JobInfo, JobError> {
+    pub async fn submit(&self, origin: &Origin, new: NewJob) -> Result<Job, JobError> {
         let submitter = Submitter::of(origin)?;
         let kinds: Vec<&str> = self.submitted_kinds().collect();
         let known = self.kind(&new.kind);
@@ -178,10 +165,13 @@ impl Jobs {
         }
         self.check_submitter(origin, known.kind.as_ref(), &name)
             .await?;
-        if known.kind.changes_objects() || new.report.is_some() {
+        let report = new
+            .report
+            .map(|ReportDestination { bucket, prefix }| Destination { bucket, prefix });
+        if known.kind.changes_objects() || report.is_some() {
             self.service.sessions.require_writable().await?;
         }
-        if let Some(report) = &new.report {
+        if let Some(report) = &report {
             report::authorize(&self.service, origin, report, "report").await?;
         }
         let submission = Submission {
@@ -199,13 +189,13 @@ impl Jobs {
             specification: prepared.specification.clone(),
             submitter: Some(submitter),
             share: new.share,
-            report: new.report,
+            report,
         };
         self.store_job(&name, &new.kind, &order, &prepared).await?;
         self.news.notify_one();
         // The job runs now, so the answer must not need another permission.
         let (job, order) = self.stored_job(&name).await?;
-        Ok(JobInfo {
+        Ok(Job {
             warning,
             ..self.info(job, order).await?
         })
@@ -215,7 +205,7 @@ impl Jobs {
     async fn submitter_problem(
         &self,
         submitter: &Submitter,
-        job: &JobInfo,
+        job: &Job,
         keys: KeyRule,
     ) -> Option<String> {
         let error = match submitter.standing(&self.service, &job.name, keys).await {
@@ -253,7 +243,7 @@ impl Jobs {
     }
 
     /// Describes a job. In a restored store, its row may still name the session that held it during the backup.
-    async fn info(&self, job: wire::Job, order: Order) -> Result<JobInfo, S3Error> {
+    async fn info(&self, job: wire::Job, order: Order) -> Result<Job, S3Error> {
         let is_held_back = self.needs_release(&job.kind) && self.is_unreleased().await?;
         let blocker = rivals::blocker(&self.service, &job).await;
         let submitter = order.submitter.clone();
@@ -261,25 +251,25 @@ impl Jobs {
             .unwrap_or_default()
             .keys;
         let has_stopped = job.session == 0;
-        let mut info = JobInfo::new(job, order, blocker, self.service.clock.wall())?;
+        let mut info = describe(job, order, blocker, self.service.clock.wall())?;
         match info.status {
-            JobStatus::Waiting | JobStatus::Running | JobStatus::Resting if is_held_back => {
-                info.status = JobStatus::Waiting;
+            JobState::Waiting | JobState::Running | JobState::Resting if is_held_back => {
+                info.status = JobState::Waiting;
                 info.problem = Some(UNRELEASED.to_owned());
                 info.gateway = None;
                 info.rests_until = None;
                 info.objects_per_second = 0.0;
                 info.bytes_per_second = 0.0;
             }
-            JobStatus::Pausing if is_held_back => info.status = JobStatus::Paused,
-            JobStatus::Cancelled if has_stopped => {
+            JobState::Pausing if is_held_back => info.status = JobState::Paused,
+            JobState::Cancelled if has_stopped => {
                 let problem = self
                     .kind(&info.kind)
                     .and_then(|known| known.kind.cancellation_problem());
                 info.problem = problem.map(str::to_owned).or(info.problem);
             }
             // No step notices that the submitter may no longer work, but the requests during a live import can fail.
-            JobStatus::Waiting | JobStatus::Resting | JobStatus::Paused => {
+            JobState::Waiting | JobState::Resting | JobState::Paused => {
                 if let Some(submitter) = &submitter
                     && let Some(problem) = self.submitter_problem(submitter, &info, keys).await
                 {
@@ -371,7 +361,7 @@ impl Jobs {
     /// # Errors
     /// `AccessDenied` without `s3:ListJobs`, `ServiceUnavailable`.
     #[boxed]
-    pub async fn list(&self, origin: &Origin) -> Result<Vec<JobInfo>, JobError> {
+    pub async fn list(&self, origin: &Origin) -> Result<Vec<Job>, JobError> {
         if self.oversees(origin, OperatorAction::ReadJobs) {
             return self.list_all().await;
         }
@@ -384,12 +374,12 @@ impl Jobs {
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
-    pub async fn list_all(&self) -> Result<Vec<JobInfo>, JobError> {
+    pub async fn list_all(&self) -> Result<Vec<Job>, JobError> {
         self.list_for(None).await
     }
 
     /// Returns the jobs that a caller without an operator action sees, or all jobs.
-    async fn list_for(&self, caller: Option<&Origin>) -> Result<Vec<JobInfo>, JobError> {
+    async fn list_for(&self, caller: Option<&Origin>) -> Result<Vec<Job>, JobError> {
         let mut jobs = rows::all(&self.service, false).await?;
         jobs.sort_by_key(|job| std::cmp::Reverse(job.submitted_ms));
         let mut listed = if caller.is_none() {
@@ -412,7 +402,7 @@ impl Jobs {
     /// # Errors
     /// `NoSuchJob`; `AccessDenied` without `s3:DescribeJob`, `ServiceUnavailable`.
     #[boxed]
-    pub async fn describe(&self, origin: &Origin, name: &str) -> Result<JobInfo, JobError> {
+    pub async fn describe(&self, origin: &Origin, name: &str) -> Result<Job, JobError> {
         if system::is_system(name) && self.oversees(origin, DESCRIBE.of_operator) {
             return self.describe_system_job(name).await;
         }
@@ -420,7 +410,7 @@ impl Jobs {
         Ok(self.info(job, order).await?)
     }
 
-    async fn describe_system_job(&self, name: &str) -> Result<JobInfo, JobError> {
+    async fn describe_system_job(&self, name: &str) -> Result<Job, JobError> {
         let jobs = self.list_all().await?;
         let found = jobs.into_iter().find(|job| job.name == name);
         found.ok_or(JobError::NoSuchJob)
@@ -461,12 +451,7 @@ impl Jobs {
     /// # Errors
     /// `NoSuchJob`, `NotNow`; `AccessDenied` without `s3:UpdateJobStatus`, `ServiceUnavailable`.
     #[boxed]
-    pub async fn steer(
-        &self,
-        origin: &Origin,
-        name: &str,
-        steer: Steer,
-    ) -> Result<JobInfo, JobError> {
+    pub async fn steer(&self, origin: &Origin, name: &str, steer: Steer) -> Result<Job, JobError> {
         if system::is_system(name) && self.oversees(origin, STEER.of_operator) {
             self.steer_system_job(name, steer).await?;
             return self.describe_system_job(name).await;
@@ -554,9 +539,9 @@ impl Jobs {
 
     pub(super) async fn put_job_state(&self, name: &str, steer: Steer) -> Result<(), JobError> {
         let state = match steer {
-            Steer::Pause => JobState::Paused,
-            Steer::Resume => JobState::Active,
-            Steer::Cancel => JobState::Cancelled,
+            Steer::Pause => wire::JobState::Paused,
+            Steer::Resume => wire::JobState::Active,
+            Steer::Cancel => wire::JobState::Cancelled,
         };
         let command = Command::SteerJob(wire::SteerJob {
             name: name.to_owned(),

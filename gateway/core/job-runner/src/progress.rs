@@ -40,7 +40,7 @@ pub struct Destination {
 /// How well the counts of a job describe what it has changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Accuracy {
+pub(super) enum Accuracy {
     /// Deletions and replacements were not counted, as in earlier releases.
     #[default]
     Unknown,

@@ -1,16 +1,17 @@
 //! Reads the rows of jobs.
 
 use bytes::Bytes;
+use cairn_api::jobs::Job;
+use cairn_api::states::JobState;
 use cairn_boxed::boxed;
 use cairn_identity::Origin;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
-use cairn_wire::metadata::JobState;
 use serde_json::Value;
 
-use super::info::{JobInfo, JobStatus};
+use super::info::{describe, status_of};
 use super::progress::{Order, Progress};
 use super::submitter::{KeyRule, Standing};
 use super::{pages, progress, rivals, submitter};
@@ -83,7 +84,8 @@ pub async fn unsettled_of_kind(
     service: &Service,
     kind: &str,
 ) -> Result<Vec<(String, Value)>, S3Error> {
-    let is_stopping = |job: &wire::Job| job.state() == JobState::Cancelled && job.session != 0;
+    let is_stopping =
+        |job: &wire::Job| job.state() == wire::JobState::Cancelled && job.session != 0;
     specifications(service, |job| {
         job.kind == kind && (is_open(job) || is_stopping(job))
     })
@@ -101,13 +103,13 @@ pub async fn done_of_kind_since(
     time: Timestamp,
 ) -> Result<Vec<(String, Value)>, S3Error> {
     specifications(service, |job| {
-        job.kind == kind && job.state() == JobState::Done && job.submitted_ms > time.millis()
+        job.kind == kind && job.state() == wire::JobState::Done && job.submitted_ms > time.millis()
     })
     .await
 }
 
 fn is_open(job: &wire::Job) -> bool {
-    matches!(job.state(), JobState::Active | JobState::Paused)
+    matches!(job.state(), wire::JobState::Active | wire::JobState::Paused)
 }
 
 async fn specifications(
@@ -138,13 +140,13 @@ pub async fn open_jobs(service: &Service) -> Result<Vec<(String, Value)>, S3Erro
 /// # Errors
 /// `ServiceUnavailable`, and `InvalidArgument` if a newer release has written the job.
 #[boxed]
-pub async fn describe_unchecked(service: &Service, name: &str) -> Result<Option<JobInfo>, S3Error> {
+pub async fn describe_unchecked(service: &Service, name: &str) -> Result<Option<Job>, S3Error> {
     let Some(job) = one(service, name).await? else {
         return Ok(None);
     };
     let order = progress::read(&job.specification)?;
     let blocker = rivals::blocker(service, &job).await;
-    JobInfo::new(job, order, blocker, service.clock.wall()).map(Some)
+    describe(job, order, blocker, service.clock.wall()).map(Some)
 }
 
 /// Returns a job that is neither complete nor cancelled. One that has failed can be resumed.
@@ -153,7 +155,12 @@ pub async fn describe_unchecked(service: &Service, name: &str) -> Result<Option<
 /// `ServiceUnavailable`.
 #[boxed]
 pub async fn unfinished(service: &Service, name: &str) -> Result<Option<UnfinishedJob>, S3Error> {
-    let is_over = |job: &wire::Job| matches!(job.state(), JobState::Done | JobState::Cancelled);
+    let is_over = |job: &wire::Job| {
+        matches!(
+            job.state(),
+            wire::JobState::Done | wire::JobState::Cancelled
+        )
+    };
     let Some(job) = one(service, name).await?.filter(|job| !is_over(job)) else {
         return Ok(None);
     };
@@ -186,7 +193,7 @@ pub struct JobOutline {
     /// When the job was submitted, in state-machine time.
     pub submitted: Timestamp,
     /// What the job is doing.
-    pub status: JobStatus,
+    pub status: JobState,
     /// The error of its latest step.
     pub error: Option<String>,
 }
@@ -201,7 +208,7 @@ pub async fn outlines_of_kind(service: &Service, kind: &str) -> Result<Vec<JobOu
         Ok(JobOutline {
             specification: progress::read::<Order>(&job.specification)?.specification,
             submitted: Timestamp::from_millis(job.submitted_ms),
-            status: JobStatus::of(&job),
+            status: status_of(&job),
             error: progress::read::<Progress>(&job.progress)?.problem,
             name: job.name,
         })

@@ -6,13 +6,13 @@
 //! | `metadata-audit` | counts all rows of the metadata once a day |
 //! | `repair` | rebuilds missing shards |
 
+use cairn_api::jobs::Job;
+use cairn_api::states::JobState;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::jobs::DATA_MOVEMENT;
 use cairn_wire::metadata as wire;
-use cairn_wire::metadata::JobState;
 
 use super::Jobs;
-use super::info::{JobInfo, JobStatus};
 use super::manage::{JobError, Steer};
 
 const AUDIT: &str = "metadata-audit";
@@ -23,40 +23,49 @@ pub(super) fn is_system(name: &str) -> bool {
     [DATA_MOVEMENT, AUDIT, REPAIR].contains(&name)
 }
 
-fn running(is_running: bool) -> JobStatus {
+fn system_job(name: &str, status: JobState) -> Job {
+    Job {
+        name: name.to_owned(),
+        kind: "system".to_owned(),
+        status,
+        ..Job::default()
+    }
+}
+
+fn running(is_running: bool) -> JobState {
     if is_running {
-        JobStatus::Running
+        JobState::Running
     } else {
-        JobStatus::Resting
+        JobState::Resting
     }
 }
 
 /// Describes a job with bytes to go. The leader measures one rate for repair and balancing together.
-fn show_running(job: &mut JobInfo, state: &wire::RepairAnswer, ends_in_ms: Option<u64>) {
-    job.status = JobStatus::Running;
+fn show_running(job: &mut Job, state: &wire::RepairAnswer, ends_in_ms: Option<u64>) {
+    job.status = JobState::Running;
     job.bytes_per_second = state.rate as f64;
     job.seconds_left = ends_in_ms.map(|millis| millis.div_ceil(1_000));
     job.problem = state.obstacles.first().cloned();
 }
 
 /// Adds the bytes to go to the movement of data.
-fn count_movement(job: &mut JobInfo, state: &wire::RepairAnswer) {
+fn count_movement(job: &mut Job, state: &wire::RepairAnswer) {
     job.bytes_left = Some(state.balance_bytes);
     if state.balance_bytes > 0 {
         show_running(job, state, state.all_ends_in_ms);
     } else if state.repair_bytes > 0 {
         // The slots that move are those of the repair.
-        job.status = JobStatus::Resting;
+        job.status = JobState::Resting;
     }
 }
 
 /// Adds the bytes to go to the repair.
-fn count_repair(job: &mut JobInfo, state: &wire::RepairAnswer) {
+fn count_repair(job: &mut Job, state: &wire::RepairAnswer) {
     job.bytes_left = Some(state.repair_bytes.saturating_add(state.waiting_bytes));
     if state.repair_bytes > 0 {
         show_running(job, state, state.repair_ends_in_ms);
     } else if state.waiting_bytes > 0 {
-        job.status = JobStatus::Waiting;
+        job.status = JobState::Waiting;
     }
     if state.waiting_bytes > 0 {
         let problem = "shards wait for disks that are offline: `cairn admin repair` says why";
@@ -66,12 +75,12 @@ fn count_repair(job: &mut JobInfo, state: &wire::RepairAnswer) {
 }
 
 /// Shows the rows of a running audit instead of those of the last one.
-fn count_audit(job: &mut JobInfo, checks: &[wire::CheckProgress]) {
+fn count_audit(job: &mut Job, checks: &[wire::CheckProgress]) {
     if let Some(check) = checks
         .iter()
         .find(|check| check.kind() == wire::CheckKind::Audit)
     {
-        job.status = JobStatus::Running;
+        job.status = JobState::Running;
         job.objects = check.done;
         job.expected = (check.total != 0).then_some(check.total);
     }
@@ -79,19 +88,18 @@ fn count_audit(job: &mut JobInfo, checks: &[wire::CheckProgress]) {
 
 impl Jobs {
     /// Describes the background work. `jobs` are the rows of all jobs.
-    pub(super) async fn system_jobs(&self, jobs: &[wire::Job]) -> Result<Vec<JobInfo>, S3Error> {
+    pub(super) async fn system_jobs(&self, jobs: &[wire::Job]) -> Result<Vec<Job>, S3Error> {
         let cluster = self.service.cluster().read_cluster().await?;
         let status = self.service.cluster().read_status().await?;
         let moving = u64::try_from(cluster.moves.len()).unwrap_or(u64::MAX);
         let is_paused = jobs
             .iter()
-            .any(|job| job.name == DATA_MOVEMENT && job.state() == JobState::Paused);
+            .any(|job| job.name == DATA_MOVEMENT && job.state() == wire::JobState::Paused);
         let state = self.service.cluster().read_repair().await?;
         let counted = Some(state).filter(|state| !state.counting);
         let work = status.work.unwrap_or_default();
-        let mut movement = JobInfo::of_system(DATA_MOVEMENT, running(moving != 0));
-        let mut repair =
-            JobInfo::of_system(REPAIR, running(work.owed != 0 || work.lost_slots != 0));
+        let mut movement = system_job(DATA_MOVEMENT, running(moving != 0));
+        let mut repair = system_job(REPAIR, running(work.owed != 0 || work.lost_slots != 0));
         if let Some(state) = &counted {
             count_movement(&mut movement, state);
             count_repair(&mut repair, state);
@@ -100,17 +108,17 @@ impl Jobs {
             repair.expected = Some(work.owed);
         }
         if is_paused {
-            movement.status = JobStatus::Paused;
+            movement.status = JobState::Paused;
             movement.bytes_per_second = 0.0;
             movement.seconds_left = None;
         }
-        let audit = JobInfo::of_system(AUDIT, JobStatus::Resting);
+        let audit = system_job(AUDIT, JobState::Resting);
         let mut audit = match status.mark {
             None => audit,
-            Some(last) => JobInfo {
+            Some(last) => Job {
                 objects: last.rows,
                 failures: last.discrepancies,
-                changed: Some(Timestamp::from_millis(last.finished_ms)),
+                changed: Some(Timestamp::from_millis(last.finished_ms).to_iso8601()),
                 ..audit
             },
         };
@@ -143,21 +151,21 @@ mod tests {
             repair_ends_in_ms: Some(9_000),
             ..Default::default()
         };
-        let mut repair = JobInfo::of_system(REPAIR, JobStatus::Resting);
+        let mut repair = system_job(REPAIR, JobState::Resting);
         count_repair(&mut repair, &state);
-        assert_eq!(repair.status, JobStatus::Running);
+        assert_eq!(repair.status, JobState::Running);
         assert_eq!(
             (repair.bytes_left, repair.seconds_left),
             (Some(900), Some(9))
         );
-        let mut movement = JobInfo::of_system(DATA_MOVEMENT, JobStatus::Running);
+        let mut movement = system_job(DATA_MOVEMENT, JobState::Running);
         count_movement(&mut movement, &state);
-        assert_eq!(movement.status, JobStatus::Resting);
+        assert_eq!(movement.status, JobState::Resting);
 
         state.repair_bytes = 0;
         state.waiting_bytes = 70;
         count_repair(&mut repair, &state);
-        assert_eq!(repair.status, JobStatus::Waiting);
+        assert_eq!(repair.status, JobState::Waiting);
         assert_eq!((repair.bytes_left, repair.seconds_left), (Some(70), None));
     }
 }

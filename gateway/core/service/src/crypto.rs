@@ -43,7 +43,7 @@ use crate::{BucketAccess, Service};
 pub use cairn_keys::DataKey;
 pub use cairn_objects::encryption::EncryptionContext;
 
-pub use administration::{KeyChange, KeyError, KeyInfo, KeyStatus};
+pub use administration::{KeyChange, KeyError};
 pub(crate) use store_default::StoreEncryption;
 pub(crate) use stored_object::{RecoveredKey, copied_etag};
 use wrapping::WrappingKey;

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 
 use bytes::Bytes;
+use cairn_api::usage::{Quota, Usage, UsagePage};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
@@ -21,77 +22,26 @@ use serde::{Deserialize, Serialize};
 use crate::chunks::ChunkTarget;
 use crate::{BucketAccess, BucketPermit, Service, tuning};
 
-/// The most that a bucket, or all buckets of an account together, may contain.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Quota {
-    /// The length of all versions. `None` does not limit it.
-    pub bytes: Option<u64>,
-    /// The number of versions without delete markers. `None` does not limit it.
-    pub versions: Option<u64>,
-}
-
-impl From<wire::Quota> for Quota {
-    fn from(row: wire::Quota) -> Self {
-        let limit = |value: u64| Some(value).filter(|value| *value != 0);
-        Self {
-            bytes: limit(row.bytes),
-            versions: limit(row.versions),
-        }
-    }
-}
-
-/// The multipart uploads that are neither completed nor aborted. The quota limits them separately from the objects.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OpenUploads {
-    /// Their number.
-    pub count: u64,
-    /// The length of their parts.
-    pub bytes: u64,
-}
-
-/// What a bucket, or all buckets of an account together, contain.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Usage {
-    /// The name of the bucket, or the ID of the account.
-    pub name: String,
-    /// The account that owns the bucket, or the account itself.
-    pub account: String,
-    /// The keys without a delete marker as their newest version.
-    pub objects: u64,
-    /// The versions without delete markers.
-    pub versions: u64,
-    /// The delete markers.
-    pub delete_markers: u64,
-    /// The length of all versions.
-    pub bytes: u64,
-    /// The length of the chunks of an account that belong to no object. They count towards its quota.
-    pub leased_bytes: u64,
-    /// The open uploads. They are unknown during an upgrade, until those of the older release are counted.
-    pub open_uploads: Option<OpenUploads>,
-    /// The quota.
-    pub quota: Quota,
-    /// Whether the objects of a bucket from an older release are still being counted.
-    pub is_counting: bool,
-}
-
-impl Usage {
-    fn new(name: &str, account: &str, answer: wire::UsageAnswer) -> Self {
-        let usage = answer.usage.unwrap_or_default();
-        Self {
-            name: name.to_owned(),
-            account: account.to_owned(),
-            objects: usage.objects,
-            versions: usage.versions,
-            delete_markers: usage.delete_markers,
-            bytes: usage.bytes,
-            leased_bytes: answer.leased_bytes,
-            open_uploads: answer.open_uploads.map(|open| OpenUploads {
-                count: open.count,
-                bytes: open.bytes,
-            }),
-            quota: answer.quota.unwrap_or_default().into(),
-            is_counting: answer.counting,
-        }
+fn describe(name: &str, account: &str, answer: wire::UsageAnswer) -> Usage {
+    let usage = answer.usage.unwrap_or_default();
+    let quota = answer.quota.unwrap_or_default();
+    let limit = |value: u64| (value != 0).then_some(value);
+    Usage {
+        name: name.to_owned(),
+        account: account.to_owned(),
+        objects: usage.objects,
+        versions: usage.versions,
+        delete_markers: usage.delete_markers,
+        bytes: usage.bytes,
+        leased_bytes: answer.leased_bytes,
+        open_uploads: answer.open_uploads.map(|open| open.count),
+        open_upload_bytes: answer.open_uploads.map(|open| open.bytes),
+        quota: Quota {
+            bytes: limit(quota.bytes),
+            versions: limit(quota.versions),
+        },
+        counting: answer.counting,
+        importing: false,
     }
 }
 
@@ -137,15 +87,6 @@ pub enum Holders {
     Buckets,
     /// All accounts.
     Accounts,
-}
-
-/// A page of a listing.
-#[derive(Clone, Debug, Default)]
-pub struct UsagePage {
-    /// The usage of the buckets or accounts, sorted by name.
-    pub usages: Vec<Usage>,
-    /// The last name of this page, if another page follows.
-    pub next: Option<String>,
 }
 
 /// The holder of a quota.
@@ -195,7 +136,7 @@ impl Service {
 
     async fn usage_of(&self, bucket: &wire::Bucket) -> Result<Usage, S3Error> {
         let answer = self.path.metadata.usage(of_bucket(bucket)).await?;
-        Ok(Usage::new(&bucket.name, &bucket.owner, answer))
+        Ok(describe(&bucket.name, &bucket.owner, answer))
     }
 
     /// Returns what the buckets of an account contain.
@@ -207,7 +148,7 @@ impl Service {
         let answer = self.path.metadata.usage(of_account(account)).await;
         let answer = answer.map_err(S3Error::from)?;
         match answer.usage {
-            Some(_) => Ok(Usage::new(account, account, answer)),
+            Some(_) => Ok(describe(account, account, answer)),
             None => Err(UsageError::NoSuchAccount),
         }
     }
@@ -227,7 +168,7 @@ impl Service {
         let last = answer.usages.last().filter(|_| answer.truncated);
         let next = last.map(|last| last.name.clone());
         let usage = |row: wire::NamedUsage| {
-            Usage::new(&row.name, &row.account, row.usage.unwrap_or_default())
+            describe(&row.name, &row.account, row.usage.unwrap_or_default())
         };
         Ok(UsagePage {
             usages: answer.usages.into_iter().map(usage).collect(),
@@ -246,7 +187,7 @@ impl Service {
             let page = self.list_usage(holders, &after).await?;
             largest.extend(page.usages);
             largest.sort_by_key(|usage: &Usage| {
-                let open = usage.open_uploads.unwrap_or_default().bytes;
+                let open = usage.open_upload_bytes.unwrap_or(0);
                 Reverse(
                     usage
                         .bytes
@@ -522,7 +463,10 @@ mod tests {
                 .annotate("bucket", "annotated", "note", "sixsix".into())
                 .await;
             let (service, name) = (&gateway.service, BucketName::parse("bucket").unwrap());
-            let quota = wire::Quota { bytes, versions }.into();
+            let quota = Quota {
+                bytes: Some(bytes),
+                versions: Some(versions),
+            };
             service
                 .set_quota(Holder::Bucket(&name), quota)
                 .await

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_api::jobs::NewJob;
 use cairn_boxed::boxed;
 use cairn_identity::OperatorAction;
-use cairn_job_runner::{
-    AfterRest, Kind, NewJob, Prepared, Step, Submission, Tally, Work, open_of_kind,
-};
+use cairn_job_runner::{AfterRest, Kind, Prepared, Step, Submission, Tally, Work, open_of_kind};
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
 use serde::{Deserialize, Serialize};

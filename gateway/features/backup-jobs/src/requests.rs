@@ -1,11 +1,12 @@
 //! What the operator can ask for: a backup, pruning, a schedule, and that a target is forgotten.
 
 use cairn_api::backups::{NewBackup, NewBackupSchedule, PruneRequest, TargetChoice};
+use cairn_api::jobs::Job;
 use cairn_api::shell_word;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
-use cairn_job_runner::{JobInfo, Jobs};
+use cairn_job_runner::Jobs;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_objects::S3Error;
 use cairn_service::Service;
@@ -106,7 +107,7 @@ impl Backups {
         jobs: &Jobs,
         origin: &Origin,
         new: NewBackup,
-    ) -> Result<JobInfo, BackupError> {
+    ) -> Result<Job, BackupError> {
         let NewBackup {
             target,
             rate,
@@ -159,7 +160,7 @@ impl Backups {
         jobs: &Jobs,
         origin: &Origin,
         request: PruneRequest,
-    ) -> Result<JobInfo, BackupError> {
+    ) -> Result<Job, BackupError> {
         let PruneRequest {
             keep,
             keep_daily,

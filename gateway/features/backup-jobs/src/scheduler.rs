@@ -5,10 +5,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use cairn_api::jobs::NewJob;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
-use cairn_job_runner::{JobError, Jobs, NewJob};
+use cairn_job_runner::{JobError, Jobs};
 use cairn_telemetry::Registry;
 use tokio::task::JoinSet;
 

@@ -4,9 +4,10 @@ use cairn_api::backups::{
     BackupFailure, BackupSchedule, BackupStatus, BackupTargetStatus, Details, LastBackup,
     RunningBackup,
 };
+use cairn_api::jobs::Job;
 use cairn_api::states::JobState;
 use cairn_boxed::boxed;
-use cairn_job_runner::{JobInfo, JobStatus, describe_unchecked};
+use cairn_job_runner::describe_unchecked;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_service::Service;
 use serde::Deserialize as _;
@@ -25,10 +26,7 @@ fn time(millis: u64) -> String {
 }
 
 /// Returns the job that has claimed a target, unless it has ended.
-pub(crate) async fn open_job(
-    service: &Service,
-    known: &Target,
-) -> Result<Option<JobInfo>, S3Error> {
+pub(crate) async fn open_job(service: &Service, known: &Target) -> Result<Option<Job>, S3Error> {
     let Some(name) = &known.worker else {
         return Ok(None);
     };
@@ -36,14 +34,14 @@ pub(crate) async fn open_job(
     Ok(job.filter(|job| job.ended.is_none()))
 }
 
-fn running(job: JobInfo, now_ms: u64) -> RunningBackup {
+fn running(job: Job, now_ms: u64) -> RunningBackup {
     let details = Details::deserialize(&job.details).ok();
     // The details of a job that no gateway works on are those of the past.
-    let details = details.filter(|_| job.status == JobStatus::Running);
+    let details = details.filter(|_| job.status == JobState::Running);
     let details = details.unwrap_or_default();
     let seconds_since = |since_ms: u64| now_ms.saturating_sub(since_ms) / 1_000;
     RunningBackup {
-        status: JobState::named(job.status.name()),
+        status: job.status,
         bytes: job.bytes,
         hold_seconds: details.hold_since_ms.map(seconds_since),
         details,

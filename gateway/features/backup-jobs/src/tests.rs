@@ -5,7 +5,8 @@ mod safe_defaults;
 
 use std::time::Duration;
 
-use cairn_job_runner::{JobError, JobStatus, Steer};
+use cairn_api::states::JobState;
+use cairn_job_runner::{JobError, Steer};
 use cairn_objects::Code;
 use cairn_service_testing::origin_of;
 use cairn_telemetry::prometheus;
@@ -28,7 +29,7 @@ async fn a_backup_holds_deletions_only_while_it_runs() {
     let running = store.status().await.running.unwrap();
     assert!(running.hold_seconds.is_some_and(|seconds| seconds >= 5));
     let job = store.ended(&job).await;
-    assert_eq!((job.status, job.bytes), (JobStatus::Done, 100));
+    assert_eq!((job.status, job.bytes), (JobState::Done, 100));
     assert_eq!(job.details["backup"]["id"], "1-own");
     assert_eq!(job.details["resumed"], false);
     assert_eq!(store.holds().await, 0);
@@ -47,7 +48,7 @@ async fn jobs_on_one_target_take_turns() {
     jobs.push(store.create().await.unwrap());
     assert!(matches!(store.create().await, Err(BackupError::Store(_))));
     for job in jobs {
-        assert_eq!(store.ended(&job).await.status, JobStatus::Done);
+        assert_eq!(store.ended(&job).await.status, JobState::Done);
     }
     assert_eq!(store.target().most_at_once, 1);
     assert_eq!(store.target().backups.len(), 3);
@@ -58,7 +59,7 @@ async fn a_lost_response_after_the_manifest_is_no_clone_but_a_foreign_manifest_i
     let store = Store::new();
     store.target().faults = [Fault::Outdated, Fault::AfterManifest].into();
     let job = store.back_up().await;
-    assert_eq!(job.status, JobStatus::Done);
+    assert_eq!(job.status, JobState::Done);
     assert_eq!(job.details["resumed"], true);
     assert_eq!(store.status().await.last_backup.unwrap().id, "2-own");
     let id = "3-clone".to_owned();
@@ -69,7 +70,7 @@ async fn a_lost_response_after_the_manifest_is_no_clone_but_a_foreign_manifest_i
     let job = store.jobs.submit(&store.gateway.root().await, job).await;
     assert_eq!(
         store.ended(&job.unwrap().name).await.status,
-        JobStatus::Failed
+        JobState::Failed
     );
     store.backups.forget(TARGET).await.unwrap();
     assert!(store.create().await.is_err(), "forgetting does not help");
@@ -84,7 +85,7 @@ async fn a_target_that_hangs_or_stays_offline_ends_the_job_and_its_hold() {
     ] {
         let store = Store::new();
         store.target().faults = faults.into();
-        assert_eq!(store.back_up().await.status, JobStatus::Failed);
+        assert_eq!(store.back_up().await.status, JobState::Failed);
         assert_eq!((store.holds().await, store.target().at_work), (0, 0));
         let failure = store.status().await.failure.unwrap();
         assert!(failure.message.contains(message), "{failure:?}");
@@ -181,7 +182,7 @@ async fn a_target_has_one_name_and_a_store_few_targets() {
     assert!(create("/link").await.unwrap_err().contains("as /backup"));
     store.backups.forget(TARGET).await.unwrap();
     let moved = create("/moved").await.unwrap();
-    assert_eq!(store.ended(&moved.name).await.status, JobStatus::Done);
+    assert_eq!(store.ended(&moved.name).await.status, JobState::Done);
     store.target().backups.clear();
     for number in 1..=tuning::TARGETS_MAX {
         store.target().id = None;
@@ -209,7 +210,7 @@ async fn an_older_copy_continues_after_a_takeover_and_spares_the_other_history()
     );
     assert!(store.status().await.last_backup.is_none());
     let refused = store.prune(json!({ "keep": 1 })).await.unwrap();
-    assert_eq!(store.ended(&refused).await.status, JobStatus::Failed);
+    assert_eq!(store.ended(&refused).await.status, JobState::Failed);
 
     store
         .schedule_with(json!({ "every": "20m", "keep": 1, "take_over": true }))
@@ -325,7 +326,7 @@ async fn unrecorded_damage_of_a_manual_prune_spreads_to_new_backups_and_ends_wit
         .target()
         .unrecordable
         .push(BackupName { sequence: 3, id });
-    assert_eq!(store.back_up().await.status, JobStatus::Failed);
+    assert_eq!(store.back_up().await.status, JobState::Failed);
     assert_eq!(state().await, ("1-own".to_owned(), 2));
 
     store.target().backups.truncate(1);
@@ -409,5 +410,5 @@ async fn only_the_operator_submits_or_sees_a_backup() {
     let refused = store.jobs.submit(&alice, new).await.unwrap_err();
     assert!(matches!(refused, JobError::Other(error) if error.code() == Code::AccessDenied));
     let hidden = store.jobs.describe(&alice, &job.name).await;
-    assert_eq!(hidden, Err(JobError::NoSuchJob));
+    assert_eq!(hidden.unwrap_err(), JobError::NoSuchJob);
 }

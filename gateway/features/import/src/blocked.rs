@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use cairn_api::imports::{Omission, OmissionKind};
+use cairn_api::states::JobState;
 use cairn_boxed::boxed;
-use cairn_job_runner::{JobOutline, JobStatus};
+use cairn_job_runner::JobOutline;
 use cairn_s3::{BucketName, S3Error};
 use cairn_service::Service;
 use cairn_world::{Fault, FaultKind};
@@ -75,12 +76,16 @@ impl Import {
 
     async fn obstacle(&self, service: &Service, job: &JobOutline) -> Option<String> {
         let known = match job.status {
-            JobStatus::Done | JobStatus::Cancelled => return None,
-            JobStatus::Waiting | JobStatus::Running | JobStatus::Pausing | JobStatus::Failed => {
+            JobState::Done | JobState::Cancelled => return None,
+            JobState::Waiting
+            | JobState::Running
+            | JobState::Pausing
+            | JobState::Failed
+            | JobState::Unrecognized(_) => {
                 return job.error.clone();
             }
-            JobStatus::Paused => job.error.clone(),
-            JobStatus::Resting => Some(format!(
+            JobState::Paused => job.error.clone(),
+            JobState::Resting => Some(format!(
                 "some objects cannot be copied, which `cairn admin job show {} --failures` lists",
                 job.name
             )),
@@ -113,7 +118,7 @@ async fn is_needed(
         return Ok(false);
     };
     let has_finished_since = |other: &JobOutline| {
-        other.status == JobStatus::Done
+        other.status == JobState::Done
             && other.submitted > job.submitted
             && other.specification.get("to") == job.specification.get("to")
     };

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_api::kms_keys::KmsKeyStatus;
 use cairn_model::kms_key::DEFAULT_KEY;
 use cairn_model::kms_key::is_in_vault;
 use cairn_remote::s3::{Ask, Piece, Store};
@@ -14,7 +15,7 @@ use cairn_s3::encryption::{KmsRequest, RequestedEncryption, kms_key_id};
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, Head, S3Error};
 use cairn_service::Service;
-use cairn_service::crypto::{KeyError, KeyStatus};
+use cairn_service::crypto::KeyError;
 use futures_util::future::join_all;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Uri};
@@ -134,8 +135,8 @@ pub(super) async fn check_key(service: &Service, key: &str) -> Result<(), S3Erro
         return Ok(());
     }
     let (code, why) = match service.show_key(key).await {
-        Ok(known) if known.status == KeyStatus::Enabled => return Ok(()),
-        Ok(known) if known.status != KeyStatus::Deleted => {
+        Ok(known) if known.status == KmsKeyStatus::Enabled => return Ok(()),
+        Ok(known) if known.status != KmsKeyStatus::Deleted => {
             let why = format!("is disabled: enable it with `cairn admin kms-key enable {key}`");
             (Code::KmsDisabled, why)
         }

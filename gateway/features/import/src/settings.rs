@@ -4,6 +4,7 @@ mod rules;
 
 use bytes::Bytes;
 use cairn_api::imports::{OmissionKind, OmissionState};
+use cairn_api::usage::Quota;
 use cairn_jobs::Notifications;
 use cairn_objects::lock::DefaultRetention;
 use cairn_remote::s3::{Ask, Listing, Store};
@@ -12,7 +13,6 @@ use cairn_s3::client::StoredVersion;
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::access::BucketAction;
-use cairn_service::usage::Quota;
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata::Versioning;
 use http::{HeaderMap, StatusCode};

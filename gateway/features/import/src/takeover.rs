@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 
+use cairn_api::jobs::NewJob;
 use cairn_boxed::boxed;
 use cairn_digest::Sha256;
 use cairn_identity::Origin;
-use cairn_job_runner::{JobError, Jobs, NewJob};
+use cairn_job_runner::{JobError, Jobs};
 use cairn_model::limits::JOB_NAME_LEN_MAX;
 use cairn_remote::s3::{LocalStore, Store};
 use cairn_s3::{BucketName, Code, S3Error};

@@ -18,9 +18,9 @@ use std::sync::Arc;
 use cairn_service::spare_copies::CopyKeeper;
 
 pub use cairn_job_runner::{
-    Accuracy, AfterRest, Destination, DryRunStep, Effect, Failure, JobError, JobInfo, JobStatus,
-    Jobs, Kind, NewJob, Next, ObjectChange, Prepared, Repetition, SharedWork, Steer, Step,
-    Submission, Tally, UnfinishedJob, Work, names_of_kind, unfinished,
+    AfterRest, Destination, DryRunStep, Effect, Failure, JobError, Jobs, Kind, Next, ObjectChange,
+    Prepared, Repetition, SharedWork, Steer, Step, Submission, Tally, UnfinishedJob, Work,
+    names_of_kind, unfinished,
 };
 pub use compression::{CompressedBytes, CompressionControl};
 pub use notifications::{Listened, Notifications};

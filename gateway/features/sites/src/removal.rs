@@ -49,7 +49,7 @@ mod tests {
     use cairn_api::sites::LeaveRequest;
 
     async fn add_account(service: &Service) -> bool {
-        let user = cairn_identity::users::NewUser {
+        let user = cairn_api::accounts::NewUser {
             id: "tenant".to_owned(),
             display_name: String::new(),
             email: String::new(),

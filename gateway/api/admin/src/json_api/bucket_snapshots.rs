@@ -4,17 +4,15 @@ use cairn_api::bucket_snapshots::{
     self as api, BucketSnapshot, BucketSnapshotDiff, BucketSnapshotScheduleChange,
     NewBucketSnapshotSchedule, NewFork,
 };
-use cairn_api::jobs::Job;
+use cairn_api::jobs::{Job, NewJob};
 use cairn_api::route::{NoContent, Route};
 use cairn_api::routes;
 use cairn_bucket_snapshots::{BucketSnapshots, JOB_NAME, ScheduleName};
-use cairn_jobs::NewJob;
 use cairn_model::{limits, typed};
 use cairn_s3::{BucketName, Query};
 use serde_json::json;
 
 use super::call::Call;
-use super::jobs;
 use crate::api_error::{ApiError, ApiResult};
 
 async fn open<'a, R>(call: &'a Call<R>, bucket: &str) -> ApiResult<BucketSnapshots<'a>> {
@@ -78,14 +76,8 @@ pub(super) async fn fork(call: Call<routes::ForkSnapshot>) -> ApiResult<Job> {
         share: None,
         report: None,
     };
-    let job = snapshots
-        .fork(
-            &call.route.name,
-            &BucketName::parse(&to)?,
-            call.jobs.submit(&call.origin, job),
-        )
-        .await?;
-    Ok(jobs::render(&job))
+    let (to, submit) = (BucketName::parse(&to)?, call.jobs.submit(&call.origin, job));
+    Ok(snapshots.fork(&call.route.name, &to, submit).await?)
 }
 
 pub(super) async fn put_default_schedule(

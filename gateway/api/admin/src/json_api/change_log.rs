@@ -2,13 +2,13 @@
 
 use cairn_api::changes::ChangeLog;
 use cairn_api::routes;
-use cairn_service::cluster::{ChangeLogInfo, KeepChanges};
+use cairn_service::cluster::KeepChanges;
 
 use super::call::Call;
 use crate::api_error::ApiResult;
 
 pub(super) async fn show(call: Call<routes::ChangeLog>) -> ApiResult<ChangeLog> {
-    Ok(render(call.service.cluster().change_log().await?))
+    Ok(call.service.cluster().change_log().await?)
 }
 
 pub(super) async fn limit(call: Call<routes::KeepChanges>) -> ApiResult<ChangeLog> {
@@ -17,16 +17,7 @@ pub(super) async fn limit(call: Call<routes::KeepChanges>) -> ApiResult<ChangeLo
         changes: limits.keep_changes,
         seconds: limits.keep_seconds,
     };
-    Ok(render(call.service.cluster().keep_changes(keep).await?))
-}
-
-fn render(log: ChangeLogInfo) -> ChangeLog {
-    ChangeLog {
-        changes: log.changes,
-        oldest: log.oldest.map(|oldest| oldest.to_iso8601()),
-        keep_changes: log.keep_changes,
-        keep_seconds: log.keep_seconds,
-    }
+    Ok(call.service.cluster().keep_changes(keep).await?)
 }
 
 #[cfg(test)]

@@ -1,16 +1,16 @@
 //! `GET /v1/cluster`, `GET /v1/status`, and the JSON form of the cluster.
 
 use cairn_api::cluster::{
-    Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, MetadataAudit, Node, Process,
-    Survival, Tolerance, UnusableSpace,
+    Build, Capacity, Cluster, ClusterOverview, Disk, Node, Process, Survival, Tolerance,
+    UnusableSpace,
 };
 use cairn_api::routes;
 use cairn_api::states::{BuildState, DiskLeaving, DiskRollback, DiskTrouble, ProcessState};
 use cairn_api::status::StoreStatus;
 use cairn_identity::OperatorAction;
 use cairn_service::cluster::{
-    AuditInfo, BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, FaultInfo, Leaving,
-    NodeInfo, ReportInfo, Survival as SurvivalInfo, ToleranceInfo,
+    BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo,
+    Survival as SurvivalInfo, ToleranceInfo,
 };
 use cairn_wire::metadata::{DiskCondition, ProcessUsage, Rollback};
 use http::StatusCode;
@@ -79,8 +79,8 @@ pub(super) fn render(cluster: &ClusterInfo) -> Cluster {
         restore_unreleased: cluster.is_unreleased,
         encrypts: cluster.encrypts,
         clock_notice: cluster.clock_notice.clone(),
-        faults: cluster.faults.iter().map(render_fault).collect(),
-        mark: cluster.audit.as_ref().map(render_audit),
+        faults: cluster.faults.clone(),
+        mark: cluster.audit,
         server_build: cluster.server_build.as_ref().map(render_build),
         server_process: cluster
             .nodes
@@ -92,18 +92,6 @@ pub(super) fn render(cluster: &ClusterInfo) -> Cluster {
         tolerance: cluster.tolerance.as_ref().map(render_tolerance),
         repair: cluster.repair.as_ref().map(repair::render),
         capacity: cluster.capacity.as_ref().map(render_capacity),
-    }
-}
-
-fn render_fault(fault: &FaultInfo) -> ClusterFault {
-    ClusterFault {
-        node: format!("{:016x}", fault.node),
-        address: fault.address.clone(),
-        kind: fault.kind.clone(),
-        part: fault.part.clone(),
-        problem: fault.problem.clone(),
-        remedy: fault.remedy.clone(),
-        warning: fault.warning.clone(),
     }
 }
 
@@ -146,15 +134,6 @@ fn render_tolerance(tolerance: &ToleranceInfo) -> Tolerance {
         unreachable_nodes: unreachable.map(|node| format!("{node:016x}")).collect(),
         summary: tolerance.summary.clone(),
         details: tolerance.details.clone(),
-    }
-}
-
-fn render_audit(audit: &AuditInfo) -> MetadataAudit {
-    MetadataAudit {
-        finished_ms: audit.finished_ms,
-        took_ms: audit.took_ms,
-        rows: audit.rows,
-        discrepancies: audit.discrepancies,
     }
 }
 

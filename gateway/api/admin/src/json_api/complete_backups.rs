@@ -9,7 +9,6 @@ use cairn_s3::Query;
 use http::StatusCode;
 
 use super::call::Call;
-use super::jobs;
 use crate::api_error::{ApiError, ApiResult};
 
 impl From<BackupError> for ApiError {
@@ -46,15 +45,13 @@ pub(super) async fn show(call: Call<routes::Backups>) -> ApiResult<BackupStatus>
 
 pub(super) async fn create(call: Call<routes::CreateBackup>) -> ApiResult<Job> {
     let new = call.document("a backup")?;
-    let job = call.backups.create(&call.jobs, &call.origin, new);
-    Ok(jobs::render(&job.await?))
+    Ok(call.backups.create(&call.jobs, &call.origin, new).await?)
 }
 
 pub(super) async fn prune(call: Call<routes::PruneBackups>) -> ApiResult<Job> {
     let document = call.document("a request to prune")?;
     let backups = &call.backups;
-    let job = backups.prune(&call.jobs, &call.origin, document);
-    Ok(jobs::render(&job.await?))
+    Ok(backups.prune(&call.jobs, &call.origin, document).await?)
 }
 
 pub(super) async fn put_schedule(call: Call<routes::PutBackupSchedule>) -> ApiResult<BackupStatus> {

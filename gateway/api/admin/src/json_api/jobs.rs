@@ -2,11 +2,8 @@
 
 use cairn_api::jobs::{DryRunPage, Job, JobList, PlannedAction, PlannedChange, PlannedTotals};
 use cairn_api::routes;
-use cairn_api::states::JobState;
 use cairn_identity::OperatorAction;
-use cairn_jobs::{Accuracy, Destination, Effect, JobError, JobInfo, Steer, Tally};
-use cairn_model::bucket_snapshot::BucketSnapshotAlias;
-use cairn_s3::Timestamp;
+use cairn_jobs::{Effect, JobError, Steer, Tally};
 use http::{StatusCode, Uri};
 use serde_json::Value;
 
@@ -37,62 +34,11 @@ impl From<JobError> for ApiError {
     }
 }
 
-/// Returns the bucket that a job works on. An import names its bucket in `to`.
-fn bucket_of(specification: &Value) -> Option<String> {
-    let places = ["/objects/bucket", "/to", "/bucket"];
-    let name = places
-        .iter()
-        .find_map(|place| specification.pointer(place)?.as_str())?;
-    Some(
-        BucketSnapshotAlias::split(name)
-            .map_or(name, |alias| alias.bucket)
-            .to_owned(),
-    )
-}
-
-pub(super) fn render(job: &JobInfo) -> Job {
-    let time = |time: Option<Timestamp>| time.map(Timestamp::to_iso8601);
-    Job {
-        name: job.name.clone(),
-        kind: job.kind.clone(),
-        status: JobState::named(job.status.name()),
-        bucket: bucket_of(&job.specification),
-        gateway: job.gateway.clone(),
-        submitter: job.submitter.clone(),
-        specification: job.specification.clone(),
-        submitted: time(job.submitted),
-        changed: time(job.changed),
-        ended: time(job.ended),
-        rests_until: time(job.rests_until),
-        objects: job.objects,
-        bytes: job.bytes,
-        skipped: job.skipped,
-        failures: job.failures,
-        deleted: (job.accuracy != Accuracy::Unknown).then_some(job.deleted),
-        replaced: (job.accuracy != Accuracy::Unknown).then_some(job.replaced),
-        undercounted: job.accuracy == Accuracy::LowerBound,
-        kept: job.kept,
-        healed: job.healed,
-        expected: job.expected,
-        bytes_left: job.bytes_left,
-        seconds_left: job.seconds_left,
-        objects_per_second: job.objects_per_second.round(),
-        bytes_per_second: job.bytes_per_second.round(),
-        problem: job.problem.clone(),
-        reports: job.reports.clone(),
-        details: job.details.clone(),
-        warning: job.warning.clone(),
-    }
-}
-
 pub(super) async fn list(call: Call<routes::ListJobs>) -> ApiResult<JobList> {
     let listing = match call.query().get("system") {
         None | Some("false") => {
             let jobs = call.jobs.list(&call.origin).await?;
-            JobList {
-                jobs: jobs.iter().map(render).collect(),
-                tasks: None,
-            }
+            JobList { jobs, tasks: None }
         }
         Some("true") => {
             let identities = &call.service.identities;
@@ -100,7 +46,7 @@ pub(super) async fn list(call: Call<routes::ListJobs>) -> ApiResult<JobList> {
             let mut jobs = call.jobs.list(&call.origin).await?;
             jobs.retain(|job| job.submitter.is_none());
             JobList {
-                jobs: jobs.iter().map(render).collect(),
+                jobs,
                 tasks: Some(tasks::list(&call).await?),
             }
         }
@@ -111,18 +57,7 @@ pub(super) async fn list(call: Call<routes::ListJobs>) -> ApiResult<JobList> {
 
 pub(super) async fn submit(call: Call<routes::SubmitJob>) -> ApiResult<Job> {
     let job = call.document("a job")?;
-    let job = cairn_jobs::NewJob {
-        kind: job.kind,
-        name: job.name,
-        specification: job.specification,
-        share: job.share,
-        report: job.report.map(|report| Destination {
-            bucket: report.bucket,
-            prefix: report.prefix,
-        }),
-    };
-    let job = call.jobs.submit(&call.origin, job).await?;
-    Ok(render(&job))
+    Ok(call.jobs.submit(&call.origin, job).await?)
 }
 
 pub(super) async fn dry_run(call: Call<routes::DryRunJob>) -> ApiResult<DryRunPage> {
@@ -175,8 +110,7 @@ fn planned(tally: Tally) -> Vec<PlannedChange> {
 }
 
 pub(super) async fn show(call: Call<routes::ShowJob>) -> ApiResult<Job> {
-    let job = call.jobs.describe(&call.origin, &call.route.name).await?;
-    Ok(render(&job))
+    Ok(call.jobs.describe(&call.origin, &call.route.name).await?)
 }
 
 pub(super) async fn failures(call: Call<routes::JobFailures>) -> RawResponse {
@@ -190,8 +124,7 @@ pub(super) async fn steer(call: Call<routes::SteerJob>) -> ApiResult<Job> {
     if steer == Steer::Cancel && call.query().get("force") != Some("true") {
         call.jobs.check_cancellation(&call.origin, name).await?;
     }
-    let job = call.jobs.steer(&call.origin, name, steer).await?;
-    Ok(render(&job))
+    Ok(call.jobs.steer(&call.origin, name, steer).await?)
 }
 
 /// Treats a path with an unknown change like any other unknown path.

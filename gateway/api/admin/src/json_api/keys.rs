@@ -1,9 +1,9 @@
 //! `/v1/keys`
 
-use cairn_api::kms_keys::{KmsKey, KmsKeyAction, KmsKeyChange, KmsKeyStatus, KmsKeys, NewKmsKey};
+use cairn_api::kms_keys::{KmsKey, KmsKeyAction, KmsKeyChange, KmsKeys, NewKmsKey};
 use cairn_api::routes;
 use cairn_requests::trail;
-use cairn_service::crypto::{KeyChange, KeyError, KeyInfo, KeyStatus};
+use cairn_service::crypto::{KeyChange, KeyError};
 use http::StatusCode;
 
 use super::call::Call;
@@ -43,44 +43,24 @@ impl From<KeyError> for ApiError {
     }
 }
 
-fn message(key: KeyInfo) -> KmsKey {
-    let (status, deleted_after) = match key.status {
-        KeyStatus::Enabled => (KmsKeyStatus::Enabled, None),
-        KeyStatus::Disabled => (KmsKeyStatus::Disabled, None),
-        KeyStatus::Deleting(at) => (KmsKeyStatus::Deleting, Some(at.to_iso8601())),
-        KeyStatus::Deleted => (KmsKeyStatus::Deleted, None),
-    };
-    KmsKey {
-        id: key.id,
-        status,
-        versions: key.versions,
-        rotated: key.rotated.map(|at| at.to_iso8601()),
-        deleted_after,
-    }
-}
-
 pub(super) async fn list(call: Call<routes::ListKeys>) -> ApiResult<KmsKeys> {
     let keys = call.service.list_keys().await?;
-    let keys = keys.into_iter().map(message).collect();
     Ok(KmsKeys { keys })
 }
 
 pub(super) async fn create(call: Call<routes::CreateKey>) -> ApiResult<KmsKey> {
     let NewKmsKey { id } = call.document("a KMS key")?;
     trail::target("kms-key", &id);
-    let key = call.service.create_key(&id).await?;
-    Ok(message(key))
+    Ok(call.service.create_key(&id).await?)
 }
 
 pub(super) async fn show(call: Call<routes::ShowKey>) -> ApiResult<KmsKey> {
-    let key = call.service.show_key(&call.route.id).await?;
-    Ok(message(key))
+    Ok(call.service.show_key(&call.route.id).await?)
 }
 
 pub(super) async fn change(call: Call<routes::ChangeKey>) -> ApiResult<KmsKey> {
     let changed = call.document("a change of a KMS key")?;
     trail::target("kms-key-change", changed.change.name());
     let change = key_change(&changed)?;
-    let key = call.service.change_key(&call.route.id, change).await?;
-    Ok(message(key))
+    Ok(call.service.change_key(&call.route.id, change).await?)
 }

@@ -2,7 +2,7 @@
 
 use cairn_api::backups::RestoreRelease;
 use cairn_api::routes;
-use cairn_jobs::JobStatus;
+use cairn_api::states::JobState;
 
 use super::call::Call;
 use crate::api_error::ApiResult;
@@ -31,7 +31,7 @@ async fn answer(gateway: &AdminState) -> ApiResult<RestoreRelease> {
     };
     if held.unreleased {
         let jobs = gateway.jobs.list_all().await?.into_iter();
-        let waiting = jobs.filter(|job| job.status == JobStatus::Waiting && job.kind != "system");
+        let waiting = jobs.filter(|job| job.status == JobState::Waiting && job.kind != "system");
         held.jobs = waiting.map(|job| job.name).collect();
         let peers = gateway.exchange.report().await?.peers.into_iter();
         held.sites = peers.map(|peer| peer.site.name).collect();

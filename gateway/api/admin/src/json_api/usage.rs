@@ -5,7 +5,7 @@ use cairn_api::usage::{EndedLeases, NewQuota, Quota, Usage, UsagePage};
 use cairn_identity::OperatorAction;
 use cairn_s3::{BucketName, Query};
 use cairn_service::access::{BucketAction, BucketRequest};
-use cairn_service::usage::{self, Holder, Holders, UsageError};
+use cairn_service::usage::{Holder, Holders, UsageError};
 use http::StatusCode;
 
 use super::call::Call;
@@ -13,12 +13,12 @@ use super::oversees;
 use crate::api_error::{ApiError, ApiResult};
 use crate::state::AdminState;
 
-fn checked_quota(NewQuota { bytes, versions }: NewQuota) -> ApiResult<usage::Quota> {
+fn checked_quota(NewQuota { bytes, versions }: NewQuota) -> ApiResult<Quota> {
     if bytes == Some(0) || versions == Some(0) {
         let message = "a quota is at least 1; without a number it limits nothing";
         return Err(ApiError::invalid(message));
     }
-    Ok(usage::Quota { bytes, versions })
+    Ok(Quota { bytes, versions })
 }
 
 impl From<UsageError> for ApiError {
@@ -33,26 +33,6 @@ impl From<UsageError> for ApiError {
     }
 }
 
-fn message(usage: usage::Usage) -> Usage {
-    Usage {
-        name: usage.name,
-        account: usage.account,
-        objects: usage.objects,
-        versions: usage.versions,
-        delete_markers: usage.delete_markers,
-        bytes: usage.bytes,
-        leased_bytes: usage.leased_bytes,
-        open_uploads: usage.open_uploads.map(|open| open.count),
-        open_upload_bytes: usage.open_uploads.map(|open| open.bytes),
-        quota: Quota {
-            bytes: usage.quota.bytes,
-            versions: usage.quota.versions,
-        },
-        counting: usage.is_counting,
-        importing: false,
-    }
-}
-
 pub(super) async fn buckets(call: Call<routes::BucketUsages>) -> ApiResult<UsagePage> {
     list(&call, call.query(), Holders::Buckets).await
 }
@@ -63,20 +43,15 @@ pub(super) async fn accounts(call: Call<routes::AccountUsages>) -> ApiResult<Usa
 
 async fn list(gateway: &AdminState, query: &Query, holders: Holders) -> ApiResult<UsagePage> {
     let after = query.get("after").unwrap_or_default();
-    let page = gateway.service.list_usage(holders, after).await?;
+    let mut page = gateway.service.list_usage(holders, after).await?;
     let importing = match holders {
         Holders::Buckets => gateway.service.importing_buckets().await?,
         Holders::Accounts => Vec::new(),
     };
-    let usages = page.usages.into_iter().map(|usage| Usage {
-        importing: importing.contains(&usage.name),
-        ..message(usage)
-    });
-    let usages = usages.collect();
-    Ok(UsagePage {
-        usages,
-        next: page.next,
-    })
+    for usage in &mut page.usages {
+        usage.importing = importing.contains(&usage.name);
+    }
+    Ok(page)
 }
 
 pub(super) async fn bucket(call: Call<routes::BucketUsage>) -> ApiResult<Usage> {
@@ -93,28 +68,25 @@ pub(super) async fn bucket(call: Call<routes::BucketUsage>) -> ApiResult<Usage> 
         Some(bucket) => service.unfinished_import(&bucket).await?.is_some(),
         None => false,
     };
-    Ok(Usage {
-        importing,
-        ..message(usage)
-    })
+    Ok(Usage { importing, ..usage })
 }
 
 pub(super) async fn limit_bucket(call: Call<routes::SetBucketQuota>) -> ApiResult<Usage> {
     let quota = checked_quota(call.document("a quota")?)?;
     let bucket = BucketName::parse(&call.route.bucket)?;
     let holder = Holder::Bucket(&bucket);
-    Ok(message(call.service.set_quota(holder, quota).await?))
+    Ok(call.service.set_quota(holder, quota).await?)
 }
 
 pub(super) async fn account(call: Call<routes::AccountUsage>) -> ApiResult<Usage> {
     let account = &call.route.account;
-    Ok(message(call.service.account_usage(account).await?))
+    Ok(call.service.account_usage(account).await?)
 }
 
 pub(super) async fn limit_account(call: Call<routes::SetAccountQuota>) -> ApiResult<Usage> {
     let quota = checked_quota(call.document("a quota")?)?;
     let holder = Holder::Account(&call.route.account);
-    Ok(message(call.service.set_quota(holder, quota).await?))
+    Ok(call.service.set_quota(holder, quota).await?)
 }
 
 pub(super) async fn end_leases(call: Call<routes::EndTargetLeases>) -> ApiResult<EndedLeases> {

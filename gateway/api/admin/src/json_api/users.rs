@@ -4,7 +4,7 @@ use cairn_api::accounts::{User, Users};
 use cairn_api::route::NoContent;
 use cairn_api::routes;
 use cairn_identity::OperatorAction;
-use cairn_identity::users::{self, ROOT, UserError, UserInfo};
+use cairn_identity::users::{ROOT, UserError};
 use http::StatusCode;
 
 use super::call::Call;
@@ -42,19 +42,8 @@ impl From<UserError> for ApiError {
     }
 }
 
-fn message(user: UserInfo) -> User {
-    User {
-        id: user.id,
-        display_name: user.display_name,
-        email: user.email,
-        access_key: user.access_key,
-        root: user.root,
-    }
-}
-
 pub(super) async fn list(call: Call<routes::ListUsers>) -> ApiResult<Users> {
     let users = call.service.identities.list_users().await?;
-    let users = users.into_iter().map(message).collect();
     Ok(Users { users })
 }
 
@@ -65,17 +54,7 @@ pub(super) async fn add(call: Call<routes::PutUser>) -> ApiResult<User> {
         identities.check_operator(&call.origin, OperatorAction::ControlAdministrators)?;
     }
     call.origin.user.check_lasting_key()?;
-    let user = users::NewUser {
-        id: user.id,
-        display_name: user.display_name,
-        email: user.email,
-        access_key: user.access_key,
-        secret_key: user.secret_key,
-        replace_keys: user.replace_keys,
-        reopen: user.reopen,
-    };
-    let user = identities.put_user(user).await?;
-    Ok(message(user))
+    Ok(identities.put_user(user).await?)
 }
 
 pub(super) async fn remove(call: Call<routes::RemoveUser>) -> ApiResult<NoContent> {

@@ -1,11 +1,12 @@
 //! `mc admin info`: the servers, their disks, and what the buckets contain.
 
+use cairn_api::usage::Usage;
 use cairn_identity::OperatorAction;
 use cairn_identity::users::ROOT;
 use cairn_policy::Resource;
 use cairn_s3::{S3Error, Timestamp};
 use cairn_service::cluster::{BuildInfo, ClusterInfo, DiskInfo, NodeInfo};
-use cairn_service::usage::{Holders, Usage};
+use cairn_service::usage::Holders;
 use serde_json::{Value, json};
 
 use super::ask::{Ask, Reply};

@@ -1,9 +1,10 @@
 //! `mc quota`
 
+use cairn_api::usage::{Quota, Usage};
 use cairn_identity::OperatorAction;
 use cairn_s3::BucketName;
 use cairn_service::access::{BucketAction, BucketRequest};
-use cairn_service::usage::{Holder, Quota, Usage};
+use cairn_service::usage::Holder;
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::json;

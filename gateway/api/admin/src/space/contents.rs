@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_api::usage::Usage;
 use cairn_model::limits;
 use cairn_s3::{Code, S3Error};
 use cairn_service::Service;
-use cairn_service::usage::{Holders, Usage};
+use cairn_service::usage::Holders;
 use cairn_service::version_scan::{ScanStart, VersionScan};
 use cairn_wire::metadata::ListedVersion;
 use tokio::sync::Mutex;
@@ -92,13 +93,13 @@ impl StoreContents {
         let noncurrent = scale(usage.bytes, older_weight, weights).unwrap_or(0);
         let held = scale(noncurrent, sample.held_bytes, older.bytes).unwrap_or(0);
         let inline = usage.versions.saturating_mul(limits::INLINE_LEN_MAX);
-        let uploads = usage.open_uploads.unwrap_or_default();
+        let uploads = usage.open_upload_bytes.unwrap_or(0);
         self.current.add(&usage.name, usage.bytes - noncurrent);
         self.older.add(&usage.name, noncurrent - held);
         self.snapshots.add(&usage.name, held);
-        self.uploads.add(&usage.name, uploads.bytes);
+        self.uploads.add(&usage.name, uploads);
         self.inline.add(&usage.name, inline.min(usage.bytes));
-        self.is_counting |= usage.is_counting || usage.open_uploads.is_none();
+        self.is_counting |= usage.counting || usage.open_uploads.is_none();
         self.is_sampled |= has_older_versions(usage) && !sample.is_whole;
     }
 }

@@ -1,5 +1,6 @@
 //! Lists, creates, changes and removes users.
 
+use cairn_api::accounts::{self, NewUser};
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_model::limits;
@@ -19,49 +20,6 @@ pub const ROOT_KEY_SOURCE: &str = "root_key_source";
 const ID_LEN_MAX: usize = 128;
 /// The maximum length of a display name and of an email address.
 const NAME_LEN_MAX: usize = 256;
-
-/// A user to be created or changed.
-#[derive(Clone)]
-pub struct NewUser {
-    /// The id. If the user exists, it is changed.
-    pub id: String,
-    /// The name that listings show.
-    pub display_name: String,
-    /// The email address.
-    pub email: String,
-    /// The access key.
-    pub access_key: String,
-    /// The secret of the access key.
-    pub secret_key: String,
-    /// Whether these keys replace other keys of an existing user.
-    pub replace_keys: bool,
-    /// Whether the id may be that of a removed account, which then has its buckets and records again.
-    pub reopen: bool,
-}
-
-impl std::fmt::Debug for NewUser {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("NewUser")
-            .field("id", &self.id)
-            .field("access_key", &self.access_key)
-            .finish_non_exhaustive()
-    }
-}
-
-/// A user without its secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UserInfo {
-    /// The id.
-    pub id: String,
-    /// The name that listings show.
-    pub display_name: String,
-    /// The email address.
-    pub email: String,
-    /// The access key.
-    pub access_key: String,
-    /// Whether this is the root user.
-    pub root: bool,
-}
 
 /// Why a user was not created, changed or removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,49 +62,46 @@ impl From<CommitError> for UserError {
     }
 }
 
-impl From<wire::User> for UserInfo {
-    fn from(row: wire::User) -> Self {
-        Self {
-            id: row.id,
-            display_name: row.display_name,
-            email: row.email,
-            access_key: row.access_key,
-            root: row.root,
-        }
+/// Describes a user without its secret.
+fn describe(row: wire::User) -> accounts::User {
+    accounts::User {
+        id: row.id,
+        display_name: row.display_name,
+        email: row.email,
+        access_key: row.access_key,
+        root: row.root,
     }
 }
 
-impl NewUser {
-    fn check(&self) -> Result<(), UserError> {
-        let (shortest, longest) = limits::ACCESS_KEY_LEN;
-        let is_visible = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
-        let refuse = |reason| Err(UserError::Invalid(reason));
-        if !(1..=ID_LEN_MAX).contains(&self.id.len()) || !is_visible(&self.id) {
-            return refuse("an id is 1 to 128 visible ASCII characters");
-        }
-        if self.display_name.len() > NAME_LEN_MAX || self.email.len() > NAME_LEN_MAX {
-            return refuse("names and addresses are at most 256 bytes");
-        }
-        if !(shortest..=longest).contains(&self.access_key.len()) || !is_visible(&self.access_key) {
-            return refuse("an access key is 3 to 128 visible ASCII characters");
-        }
-        let secret = limits::SECRET_KEY_LEN_MIN..=limits::SECRET_KEY_LEN_MAX;
-        if !secret.contains(&self.secret_key.len()) {
-            return refuse("a secret key is 8 to 1024 bytes");
-        }
-        Ok(())
+fn check(new: &NewUser) -> Result<(), UserError> {
+    let (shortest, longest) = limits::ACCESS_KEY_LEN;
+    let is_visible = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
+    let refuse = |reason| Err(UserError::Invalid(reason));
+    if !(1..=ID_LEN_MAX).contains(&new.id.len()) || !is_visible(&new.id) {
+        return refuse("an id is 1 to 128 visible ASCII characters");
     }
+    if new.display_name.len() > NAME_LEN_MAX || new.email.len() > NAME_LEN_MAX {
+        return refuse("names and addresses are at most 256 bytes");
+    }
+    if !(shortest..=longest).contains(&new.access_key.len()) || !is_visible(&new.access_key) {
+        return refuse("an access key is 3 to 128 visible ASCII characters");
+    }
+    let secret = limits::SECRET_KEY_LEN_MIN..=limits::SECRET_KEY_LEN_MAX;
+    if !secret.contains(&new.secret_key.len()) {
+        return refuse("a secret key is 8 to 1024 bytes");
+    }
+    Ok(())
+}
 
-    fn into_row(self) -> wire::User {
-        wire::User {
-            root: self.id == ROOT,
-            id: self.id,
-            display_name: self.display_name,
-            email: self.email,
-            access_key: self.access_key,
-            secret_key: self.secret_key,
-            ..Default::default()
-        }
+fn row_of(new: NewUser) -> wire::User {
+    wire::User {
+        root: new.id == ROOT,
+        id: new.id,
+        display_name: new.display_name,
+        email: new.email,
+        access_key: new.access_key,
+        secret_key: new.secret_key,
+        ..Default::default()
     }
 }
 
@@ -160,9 +115,9 @@ impl Identities {
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
-    pub async fn list_users(&self) -> Result<Vec<UserInfo>, S3Error> {
+    pub async fn list_users(&self) -> Result<Vec<accounts::User>, S3Error> {
         let users = self.read_users().await?;
-        Ok(users.into_iter().map(UserInfo::from).collect())
+        Ok(users.into_iter().map(describe).collect())
     }
 
     /// Creates or changes a user.
@@ -170,12 +125,12 @@ impl Identities {
     /// # Errors
     /// `Invalid`, `AccessKeyTaken`, `HasOtherKeys`, `AccountRemoved`, `FormerRootKeys`.
     #[boxed]
-    pub async fn put_user(&self, new: NewUser) -> Result<UserInfo, UserError> {
+    pub async fn put_user(&self, new: NewUser) -> Result<accounts::User, UserError> {
         trail::target("account", &new.id);
-        new.check()?;
+        check(&new)?;
         trail::target("access-key", &new.access_key);
         let (replace_keys, reopen) = (new.replace_keys, new.reopen);
-        let mut user = new.into_row();
+        let mut user = row_of(new);
         if user.root {
             self.require_cluster().await?;
         }
@@ -211,7 +166,7 @@ impl Identities {
                 ..known.clone()
             };
             if stored == user {
-                return Ok(user.into());
+                return Ok(describe(user));
             }
         }
         self.record_keys(known.as_ref(), &mut user).await?;
@@ -229,7 +184,7 @@ impl Identities {
         if let Some(known) = known {
             self.users.remove(&known.access_key);
         }
-        Ok(user.into())
+        Ok(describe(user))
     }
 
     /// Adds a change of keys to the history of `user`, if that is root or has a history. Refuses former keys of root.

@@ -1,5 +1,6 @@
 //! Creates and changes KMS keys for an administrator.
 
+use cairn_api::kms_keys::{KmsKey, KmsKeyStatus};
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_model::kms_key::{DEFAULT_KEY, is_in_vault, is_key_id};
@@ -13,32 +14,6 @@ use cairn_wire::metadata::{KeyState, Refusal};
 use crate::Service;
 
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
-
-/// A KMS key without its secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyInfo {
-    /// The ID.
-    pub id: String,
-    /// Whether the key can be used.
-    pub status: KeyStatus,
-    /// The number of versions. Each rotation adds one.
-    pub versions: usize,
-    /// When the newest version was created.
-    pub rotated: Option<Timestamp>,
-}
-
-/// Whether a KMS key can be used.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyStatus {
-    /// It encrypts and decrypts.
-    Enabled,
-    /// It can be enabled again.
-    Disabled,
-    /// It is disabled, and will be deleted at this time.
-    Deleting(Timestamp),
-    /// It is gone, and so are the objects that it encrypted.
-    Deleted,
-}
 
 /// A change of a KMS key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,20 +68,20 @@ impl From<CommitError> for KeyError {
     }
 }
 
-impl From<wire::EncryptionKey> for KeyInfo {
-    fn from(row: wire::EncryptionKey) -> Self {
-        let last = row.versions.last();
-        Self {
-            status: match row.state() {
-                KeyState::Enabled => KeyStatus::Enabled,
-                KeyState::Disabled => KeyStatus::Disabled,
-                KeyState::Deleting => KeyStatus::Deleting(Timestamp::from_millis(row.delete_at_ms)),
-                KeyState::Deleted => KeyStatus::Deleted,
-            },
-            versions: row.versions.len(),
-            rotated: last.map(|version| Timestamp::from_millis(version.created_ms)),
-            id: row.id,
-        }
+/// Describes a key without its secret.
+fn describe(row: wire::EncryptionKey) -> KmsKey {
+    let time = |millis| Timestamp::from_millis(millis).to_iso8601();
+    KmsKey {
+        status: match row.state() {
+            KeyState::Enabled => KmsKeyStatus::Enabled,
+            KeyState::Disabled => KmsKeyStatus::Disabled,
+            KeyState::Deleting => KmsKeyStatus::Deleting,
+            KeyState::Deleted => KmsKeyStatus::Deleted,
+        },
+        versions: row.versions.len(),
+        rotated: row.versions.last().map(|version| time(version.created_ms)),
+        deleted_after: (row.state() == KeyState::Deleting).then(|| time(row.delete_at_ms)),
+        id: row.id,
     }
 }
 
@@ -116,8 +91,8 @@ impl Service {
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
-    pub async fn list_keys(&self) -> Result<Vec<KeyInfo>, S3Error> {
-        let mut all: Vec<KeyInfo> = Vec::new();
+    pub async fn list_keys(&self) -> Result<Vec<KmsKey>, S3Error> {
+        let mut all: Vec<KmsKey> = Vec::new();
         loop {
             let query = wire::GetEncryptionKeys {
                 id: String::new(),
@@ -126,7 +101,7 @@ impl Service {
             };
             let answer = self.path.metadata.encryption_keys(query).await?;
             let is_last = !answer.truncated || answer.keys.is_empty();
-            all.extend(answer.keys.into_iter().map(KeyInfo::from));
+            all.extend(answer.keys.into_iter().map(describe));
             if is_last {
                 return Ok(all);
             }
@@ -138,9 +113,9 @@ impl Service {
     /// # Errors
     /// `NoSuchKey`.
     #[boxed]
-    pub async fn show_key(&self, id: &str) -> Result<KeyInfo, KeyError> {
+    pub async fn show_key(&self, id: &str) -> Result<KmsKey, KeyError> {
         let row = self.read_managed_key(id).await?;
-        row.map(KeyInfo::from).ok_or(KeyError::NoSuchKey)
+        row.map(describe).ok_or(KeyError::NoSuchKey)
     }
 
     /// Creates a KMS key.
@@ -148,7 +123,7 @@ impl Service {
     /// # Errors
     /// `Invalid`, `Exists`.
     #[boxed]
-    pub async fn create_key(&self, id: &str) -> Result<KeyInfo, KeyError> {
+    pub async fn create_key(&self, id: &str) -> Result<KmsKey, KeyError> {
         if !is_key_id(id) {
             let most = limits::ENCRYPTION_KEY_ID_LEN_MAX;
             let message = format!("the id of a key has 1 to {most} letters, digits and -_./");
@@ -178,7 +153,7 @@ impl Service {
     /// # Errors
     /// `Invalid`, `NoSuchKey`, `NotEnabled`.
     #[boxed]
-    pub async fn change_key(&self, id: &str, change: KeyChange) -> Result<KeyInfo, KeyError> {
+    pub async fn change_key(&self, id: &str, change: KeyChange) -> Result<KmsKey, KeyError> {
         if id == DEFAULT_KEY && matches!(change, KeyChange::Disable | KeyChange::Delete(_)) {
             let message = format!(
                 "{DEFAULT_KEY} encrypts the objects for which nobody names a key: it can only be rotated"

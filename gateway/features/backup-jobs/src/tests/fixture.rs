@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_api::backups::{BackupTargetStatus, Pruned};
+use cairn_api::jobs::Job;
 use cairn_boxed::boxed;
-use cairn_job_runner::{JobInfo, Jobs, describe_unchecked};
+use cairn_job_runner::{Jobs, describe_unchecked};
 use cairn_objects::SecretKey;
 use cairn_service::Service;
 use cairn_service_testing::TestGateway;
@@ -339,7 +340,7 @@ impl Store {
         Ok(self.backups.prune(&self.jobs, &root, request).await?.name)
     }
 
-    pub(super) async fn ended(&self, name: &str) -> JobInfo {
+    pub(super) async fn ended(&self, name: &str) -> Job {
         for _ in 0..3_600 {
             let job = describe_unchecked(&self.gateway.service, name).await;
             let job = job.unwrap().unwrap();
@@ -351,7 +352,7 @@ impl Store {
         panic!("{name} does not end");
     }
 
-    pub(super) async fn back_up(&self) -> JobInfo {
+    pub(super) async fn back_up(&self) -> Job {
         self.ended(&self.create().await.unwrap()).await
     }
 

@@ -1,6 +1,7 @@
 //! The proof of a key copy, and what a schedule does unless the operator says otherwise.
 
 use cairn_api::backups::UncopiedKey;
+use cairn_api::states::JobState;
 use cairn_fakes::keyspace::cluster::ClusterKey;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_wire::metadata::MasterKeyPlace;
@@ -60,7 +61,7 @@ async fn the_first_target_needs_one_proof_of_a_key_copy() {
         assert!(!format!("{:?}", metadata.log()).contains(&proof));
         sleep(MINUTE).await;
         store.backups.forget(TARGET).await.unwrap();
-        assert_eq!(store.back_up().await.status, JobStatus::Done);
+        assert_eq!(store.back_up().await.status, JobState::Done);
     }
 }
 
@@ -147,7 +148,7 @@ async fn a_repeated_schedule_keeps_the_protections_that_it_leaves_out() {
 async fn a_backup_during_a_live_import_fails_unless_a_schedule_takes_it() {
     let store = Store::new();
     store.target().importing_buckets = 1;
-    assert_eq!(store.back_up().await.status, JobStatus::Failed);
+    assert_eq!(store.back_up().await.status, JobState::Failed);
     assert_eq!(store.status().await.last_backup.unwrap().id, "1-own");
     store.schedule(3).await;
     sleep(MINUTE).await;

@@ -1,6 +1,7 @@
 //! Which buckets are compressed. Each has a shared document, so that every site decides about its own disks.
 
 use cairn_api::compression::BucketCompression;
+use cairn_api::states::JobState;
 use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_objects::{BucketName, Code, S3Error};
@@ -9,7 +10,7 @@ use cairn_wire::metadata as wire;
 use serde::{Deserialize, Serialize};
 
 use super::versions::VersionOffset;
-use crate::{JobStatus, Jobs};
+use crate::Jobs;
 
 const PREFIX: &str = "compression/";
 /// How often a change is tried while the job writes the same document.
@@ -105,7 +106,7 @@ pub(super) async fn exists(service: &Service, state: &BucketState) -> Result<boo
 pub(super) async fn problem(service: &Service) -> Result<Option<String>, S3Error> {
     Ok(
         match cairn_job_runner::describe_unchecked(service, super::NAME).await? {
-            Some(job) if matches!(job.status, JobStatus::Pausing | JobStatus::Paused) => {
+            Some(job) if matches!(job.status, JobState::Pausing | JobState::Paused) => {
                 Some("The job `compression` is paused.".to_owned())
             }
             Some(job) => job.problem,

@@ -1,10 +1,11 @@
 //! What compression and deduplication save in the whole store. It follows from counters, so no object is read.
 
 use cairn_api::compression::Savings;
+use cairn_api::usage::Usage;
 use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
-use cairn_service::usage::{Holders, Usage};
+use cairn_service::usage::Holders;
 
 use super::buckets::{self, CompressionControl};
 
