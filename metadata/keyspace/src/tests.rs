@@ -4,7 +4,6 @@ use cairn_model::{ChunkId, DomainId, Incarnation, RowVersion, SessionId, Sha256}
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::annotation::AnnotationKey;
 use super::bucket::{BucketKey, BucketNameKey, BucketSettingKey, DeadBucketKey};
 use super::change::{ChangeKey, ReaderKey, TrimmedKey};
 use super::chunk::{ChunkKey, ChunkRow};
@@ -15,20 +14,19 @@ use super::encryption_key::EncryptionKeyKey;
 use super::job::{JobKey, JobPageKey};
 use super::lease::{LeaseEndKey, LeaseKey};
 use super::manifest::{ManifestKey, PageKey, ReleaseKey};
-use super::master_key::MasterKeyKey;
 use super::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey, index_keys};
 use super::node::{JoinTokenKey, NodeKey};
 use super::object::{InlineKey, ObjectKey};
 use super::partition::PartitionKey;
 use super::pin::{PinKey, PinTarget, SessionPinKey};
-use super::recoding::RecodingKey;
-use super::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
 use super::session::{OutcomeKey, SessionKey, StagedKey};
 use super::upload::{DeadUploadKey, PartKey, UploadKey};
 use super::usage::{AccountUsageKey, BucketUsageKey};
 use super::user::{AccountKey, UserKey};
 use super::version::{NullVersionKey, VersionKey};
 use super::*;
+
+mod stored_keys;
 
 fn round_trip<K: KeyKind + PartialEq + std::fmt::Debug>(key: &K) {
     let bytes = key.encode();
@@ -219,66 +217,4 @@ fn rows_round_trip_behind_their_format_byte() {
     let value = ChunkKey::encode_row(&row);
     assert_eq!(value[0], 1);
     assert_eq!(ChunkKey::decode_row(&value).unwrap(), row);
-}
-
-#[test]
-fn no_two_kinds_share_a_prefix() {
-    let mut prefixes = vec![
-        ClusterKey::PREFIX,
-        CountersKey::PREFIX,
-        SettingsKey::PREFIX,
-        disk_counter::DiskCounterKey::PREFIX,
-        PartitionKey::PREFIX,
-        UserKey::PREFIX,
-        AccountKey::PREFIX,
-        MasterKeyKey::PREFIX,
-        SessionKey::PREFIX,
-        OutcomeKey::PREFIX,
-        StagedKey::PREFIX,
-        BucketNameKey::PREFIX,
-        BucketKey::PREFIX,
-        DeadBucketKey::PREFIX,
-        BucketSettingKey::PREFIX,
-        ObjectKey::PREFIX,
-        InlineKey::PREFIX,
-        UploadKey::PREFIX,
-        PartKey::PREFIX,
-        DeadUploadKey::PREFIX,
-        commit_token::CommitTokenKey::PREFIX,
-        bucket_snapshot::BucketSnapshotKey::PREFIX,
-        bucket_snapshot::BucketSnapshotTombstoneKey::PREFIX,
-        ManifestKey::PREFIX,
-        PageKey::PREFIX,
-        ReleaseKey::PREFIX,
-        ChunkKey::PREFIX,
-        CondemnedKey::PREFIX,
-        LeaseKey::PREFIX,
-        NodeKey::PREFIX,
-        JoinTokenKey::PREFIX,
-        LeaseEndKey::PREFIX,
-        PinKey::PREFIX,
-        SessionPinKey::PREFIX,
-        VersionKey::PREFIX,
-        NullVersionKey::PREFIX,
-        BucketUsageKey::PREFIX,
-        AccountUsageKey::PREFIX,
-        ChangeKey::PREFIX,
-        TrimmedKey::PREFIX,
-        ReaderKey::PREFIX,
-        JobKey::PREFIX,
-        JobPageKey::PREFIX,
-        AnnotationKey::PREFIX,
-        RecodingKey::PREFIX,
-        due_chunk::DueChunkKey::PREFIX,
-        due_chunk::DueTotalKey::PREFIX,
-        DestinationKey::PREFIX,
-        ReplicaKey::PREFIX,
-        FailedKey::PREFIX,
-        TargetKey::PREFIX,
-    ];
-    let count = prefixes.len();
-    prefixes.sort_unstable();
-    prefixes.dedup();
-    assert_eq!(prefixes.len(), count);
-    assert!(!prefixes.contains(&0), "0x00 is the Raft host's");
 }
