@@ -7,7 +7,8 @@ use bytes::Bytes;
 use cairn_model::RowVersion;
 use cairn_wire::metadata::{Checksum, Content};
 
-use super::{KeyKind, read_stamp};
+use super::KeyKind;
+use super::encoding::key_kind;
 
 /// The manifest that is named after a row version. Gateways name the manifests of contents after their
 /// sessions, and the first two bytes of these are never 0.
@@ -62,18 +63,4 @@ impl AnnotationKey {
     }
 }
 
-impl KeyKind for AnnotationKey {
-    const PREFIX: u8 = 0x37;
-    type Row = AnnotationRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.manifest);
-        out.extend_from_slice(self.name.as_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (manifest, name) = read_stamp(fields)?;
-        let name = String::from_utf8(name.to_vec()).ok()?;
-        Some(Self { manifest, name })
-    }
-}
+key_kind!(0x37: AnnotationKey { manifest: Fixed, name: Rest } => AnnotationRow);

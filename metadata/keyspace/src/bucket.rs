@@ -4,7 +4,8 @@
 use bytes::Bytes;
 use cairn_wire::metadata::Bucket;
 
-use super::{KeyKind, Present, last, read_u64};
+use super::encoding::key_kind;
+use super::{KeyKind, Present};
 
 /// A bucket's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,52 +19,19 @@ pub struct BucketNameRow {
     pub id: u64,
 }
 
-impl KeyKind for BucketNameKey {
-    const PREFIX: u8 = 0x20;
-    type Row = BucketNameRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(self.0.as_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        String::from_utf8(fields.to_vec()).ok().map(Self)
-    }
-}
+key_kind!(0x20: BucketNameKey(Rest) => BucketNameRow);
 
 /// A bucket's id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BucketKey(pub u64);
 
-impl KeyKind for BucketKey {
-    const PREFIX: u8 = 0x21;
-    type Row = Bucket;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u64(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x21: BucketKey(Fixed) => Bucket);
 
 /// A deleted bucket with uploads that are not aborted yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DeadBucketKey(pub u64);
 
-impl KeyKind for DeadBucketKey {
-    const PREFIX: u8 = 0x22;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u64(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x22: DeadBucketKey(Fixed) => Present);
 
 /// A setting of a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -127,23 +95,4 @@ impl BucketSettingKey {
     }
 }
 
-impl KeyKind for BucketSettingKey {
-    const PREFIX: u8 = 0x23;
-    type Row = BucketSettingRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.bucket.to_be_bytes());
-        out.push(self.kind);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (bucket, rest) = read_u64(fields)?;
-        match rest {
-            [kind] => Some(Self {
-                bucket,
-                kind: *kind,
-            }),
-            _ => None,
-        }
-    }
-}
+key_kind!(0x23: BucketSettingKey { bucket: Fixed, kind: Fixed } => BucketSettingRow);

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use cairn_wire::metadata::{BucketSnapshot, BucketSnapshotId};
 
-use super::{KeyKind, read_escaped, read_u64, rows_of_key, rows_of_keys_with, write_escaped};
+use super::encoding::key_kind;
+use super::{KeyKind, rows_of_key, rows_of_keys_with};
 
 /// A snapshot of a bucket. Two sites can give one name to different snapshots, so the key contains the stamp.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,40 +51,10 @@ impl BucketSnapshotKey {
     }
 }
 
-impl KeyKind for BucketSnapshotKey {
-    const PREFIX: u8 = 0x26;
-    type Row = BucketSnapshot;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.bucket.to_be_bytes());
-        write_escaped(self.name.as_bytes(), out);
-        out.extend_from_slice(&self.stamp);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (bucket, rest) = read_u64(fields)?;
-        let (name, stamp) = read_escaped(rest)?;
-        Some(Self {
-            bucket,
-            name: String::from_utf8(name).ok()?,
-            stamp: Bytes::copy_from_slice(stamp),
-        })
-    }
-}
+key_kind!(0x26: BucketSnapshotKey { bucket: Fixed, name: Escaped, stamp: Rest } => BucketSnapshot);
 
 /// The stamp of a deleted snapshot. Its tombstone can outlive the bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketSnapshotTombstoneKey(pub Bytes);
 
-impl KeyKind for BucketSnapshotTombstoneKey {
-    const PREFIX: u8 = 0x27;
-    type Row = BucketSnapshot;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        Some(Self(Bytes::copy_from_slice(fields)))
-    }
-}
+key_kind!(0x27: BucketSnapshotTombstoneKey(Rest) => BucketSnapshot);

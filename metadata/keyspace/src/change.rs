@@ -5,25 +5,14 @@ use bytes::Bytes;
 use cairn_model::RowVersion;
 use cairn_wire::metadata::ChangeRecord;
 
-use super::KeyKind;
+use super::encoding::key_kind;
 
 /// The position of a change: a row version that the change has drawn. Positions rise in the order in
 /// which changes are committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ChangeKey(pub RowVersion);
 
-impl KeyKind for ChangeKey {
-    const PREFIX: u8 = 0x60;
-    type Row = ChangeRecord;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        RowVersion::from_bytes(fields).map(Self)
-    }
-}
+key_kind!(0x60: ChangeKey(Fixed) => ChangeRecord);
 
 /// The key of [`TrimmedRow`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,16 +30,7 @@ pub struct TrimmedRow {
     pub count: u64,
 }
 
-impl KeyKind for TrimmedKey {
-    const PREFIX: u8 = 0x61;
-    type Row = TrimmedRow;
-
-    fn write(&self, _out: &mut Vec<u8>) {}
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        fields.is_empty().then_some(Self)
-    }
-}
+key_kind!(0x61: TrimmedKey => TrimmedRow);
 
 /// The name of a reader of the change log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,15 +50,4 @@ pub struct ReaderRow {
     pub position: Bytes,
 }
 
-impl KeyKind for ReaderKey {
-    const PREFIX: u8 = 0x62;
-    type Row = ReaderRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(self.0.as_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        String::from_utf8(fields.to_vec()).ok().map(Self)
-    }
-}
+key_kind!(0x62: ReaderKey(Rest) => ReaderRow);

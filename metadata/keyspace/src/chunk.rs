@@ -5,7 +5,7 @@ use cairn_model::ChunkId;
 use cairn_model::frame_index::FrameIndex;
 use cairn_wire::metadata::{Coding, MissingShard};
 
-use super::KeyKind;
+use super::encoding::key_kind;
 
 /// A chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,15 +96,4 @@ impl ChunkRow {
     }
 }
 
-impl KeyKind for ChunkKey {
-    const PREFIX: u8 = 0x50;
-    type Row = ChunkRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        ChunkId::from_bytes(fields).map(Self)
-    }
-}
+key_kind!(0x50: ChunkKey(Fixed) => ChunkRow);

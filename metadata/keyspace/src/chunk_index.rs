@@ -11,7 +11,8 @@ use cairn_model::frame_index::FrameIndex;
 use cairn_model::{ChunkId, Coding, Incarnation};
 
 use super::chunk::{ChunkKey, ChunkRow, ChunkState};
-use super::{KeyKind, Present, read_stamp, read_u32};
+use super::encoding::key_kind;
+use super::{KeyKind, Present};
 
 /// A chunk, found by its current incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,23 +38,7 @@ impl IncarnationKey {
     }
 }
 
-impl KeyKind for IncarnationKey {
-    const PREFIX: u8 = 0x58;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.incarnation.to_bytes());
-        out.extend_from_slice(&self.chunk.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (incarnation, chunk) = read_stamp(fields)?;
-        Some(Self {
-            incarnation: Incarnation::from_bytes(&incarnation)?,
-            chunk: ChunkId::from_bytes(chunk)?,
-        })
-    }
-}
+key_kind!(0x58: IncarnationKey { incarnation: Fixed, chunk: Fixed } => Present);
 
 /// The live chunks of a partition that have the same protection, whichever disks fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -163,35 +148,15 @@ impl ChunkTotal {
     }
 }
 
-impl KeyKind for TotalKey {
-    const PREFIX: u8 = 0x59;
-    type Row = TotalRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.push(self.pool);
-        out.extend_from_slice(&self.partition.to_be_bytes());
-        out.extend_from_slice(&self.missing.to_be_bytes());
-        out.extend_from_slice(&[self.data, self.parity, self.elsewhere, self.suspect.into()]);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (pool, rest) = fields.split_first()?;
-        let (partition, rest) = read_u32(rest)?;
-        let (missing, rest) = read_u32(rest)?;
-        let [data, parity, elsewhere, suspect @ 0..=1] = *rest else {
-            return None;
-        };
-        Some(Self {
-            pool: *pool,
-            partition,
-            data,
-            parity,
-            missing,
-            elsewhere,
-            suspect: suspect == 1,
-        })
-    }
-}
+key_kind!(0x59: TotalKey {
+    pool: Fixed,
+    partition: Fixed,
+    missing: Fixed,
+    data: Fixed,
+    parity: Fixed,
+    elsewhere: Fixed,
+    suspect: Fixed,
+} => TotalRow);
 
 /// The key of [`IndexingRow`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -213,13 +178,4 @@ impl IndexingRow {
     }
 }
 
-impl KeyKind for IndexingKey {
-    const PREFIX: u8 = 0x5a;
-    type Row = IndexingRow;
-
-    fn write(&self, _out: &mut Vec<u8>) {}
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        fields.is_empty().then_some(Self)
-    }
-}
+key_kind!(0x5a: IndexingKey => IndexingRow);

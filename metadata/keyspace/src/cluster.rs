@@ -9,7 +9,7 @@ use cairn_wire::metadata::{
 };
 use cairn_wire::pools::{PoolCoding, PoolSet};
 
-use super::KeyKind;
+use super::encoding::key_kind;
 
 /// The key of [`ClusterRow`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,16 +191,7 @@ impl ClusterRow {
     }
 }
 
-impl KeyKind for ClusterKey {
-    const PREFIX: u8 = 0x01;
-    type Row = ClusterRow;
-
-    fn write(&self, _out: &mut Vec<u8>) {}
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        fields.is_empty().then_some(Self)
-    }
-}
+key_kind!(0x01: ClusterKey => ClusterRow);
 
 /// The key of [`CountersRow`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -261,16 +252,7 @@ pub struct CountersRow {
     pub held_buckets: u64,
 }
 
-impl KeyKind for CountersKey {
-    const PREFIX: u8 = 0x02;
-    type Row = CountersRow;
-
-    fn write(&self, _out: &mut Vec<u8>) {}
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        fields.is_empty().then_some(Self)
-    }
-}
+key_kind!(0x02: CountersKey => CountersRow);
 
 /// The key of [`SettingsRow`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -293,13 +275,4 @@ pub struct SettingsRow {
     pub safeguards: Option<Safeguards>,
 }
 
-impl KeyKind for SettingsKey {
-    const PREFIX: u8 = 0x03;
-    type Row = SettingsRow;
-
-    fn write(&self, _out: &mut Vec<u8>) {}
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        fields.is_empty().then_some(Self)
-    }
-}
+key_kind!(0x03: SettingsKey => SettingsRow);

@@ -4,7 +4,7 @@
 
 use cairn_wire::metadata::CommitRecord;
 
-use super::{KeyKind, last, read_stamp, read_u64};
+use super::encoding::key_kind;
 
 const HOUR_MS: u64 = 3_600 * 1_000;
 
@@ -38,18 +38,4 @@ impl CommitTokenKey {
     }
 }
 
-impl KeyKind for CommitTokenKey {
-    const PREFIX: u8 = 0x38;
-    type Row = CommitRecord;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.hour.to_be_bytes());
-        out.extend_from_slice(&self.token);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (hour, rest) = read_u64(fields)?;
-        let token = last(read_stamp(rest)?)?;
-        Some(Self { hour, token })
-    }
-}
+key_kind!(0x38: CommitTokenKey { hour: Fixed, token: Fixed } => CommitRecord);

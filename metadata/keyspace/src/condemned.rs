@@ -5,7 +5,8 @@ use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{ChunkId, Incarnation};
 
-use super::{KeyKind, read_u64};
+use super::KeyKind;
+use super::encoding::key_kind;
 
 /// A condemned incarnation of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,23 +50,4 @@ pub struct CondemnedRow {
     pub disks: Vec<Bytes>,
 }
 
-impl KeyKind for CondemnedKey {
-    const PREFIX: u8 = 0x51;
-    type Row = CondemnedRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.epoch.to_be_bytes());
-        out.extend_from_slice(&self.chunk.to_bytes());
-        out.extend_from_slice(&self.incarnation.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (epoch, rest) = read_u64(fields)?;
-        let (chunk, incarnation) = rest.split_at_checked(ChunkId::LEN)?;
-        Some(Self {
-            epoch,
-            chunk: ChunkId::from_bytes(chunk)?,
-            incarnation: Incarnation::from_bytes(incarnation)?,
-        })
-    }
-}
+key_kind!(0x51: CondemnedKey { epoch: Fixed, chunk: Fixed, incarnation: Fixed } => CondemnedRow);

@@ -5,7 +5,8 @@
 use bytes::Bytes;
 use cairn_model::RowVersion;
 
-use super::{KeyKind, last, read_escaped, read_u64, write_escaped};
+use super::encoding::key_kind;
+use super::{KeyKind, write_escaped};
 
 /// A drawn number of an account, which no other account gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,18 +20,7 @@ pub struct AccountNumberRow {
     pub account: String,
 }
 
-impl KeyKind for AccountNumberKey {
-    const PREFIX: u8 = 0x0c;
-    type Row = AccountNumberRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u64(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x0c: AccountNumberKey(Fixed) => AccountNumberRow);
 
 /// A deletion. Those of an account are in the order of their stamps.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,23 +60,7 @@ impl DeletionKey {
     }
 }
 
-impl KeyKind for DeletionKey {
-    const PREFIX: u8 = 0x0d;
-    type Row = DeletionRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        write_escaped(self.account.as_bytes(), out);
-        out.extend_from_slice(&self.stamp.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (account, stamp) = read_escaped(fields)?;
-        Some(Self {
-            account: String::from_utf8(account).ok()?,
-            stamp: RowVersion::from_bytes(stamp)?,
-        })
-    }
-}
+key_kind!(0x0d: DeletionKey { account: Escaped, stamp: Fixed } => DeletionRow);
 
 /// How far the oldest deletions of an account were forgotten.
 #[derive(Clone, PartialEq, Eq, prost::Message)]

@@ -3,24 +3,13 @@
 use cairn_model::DiskId;
 use cairn_wire::metadata::DiskCounter;
 
-use super::KeyKind;
+use super::encoding::key_kind;
 
 /// A disk. Its row outlives its membership, because the disk may join again with the same counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskCounterKey(pub DiskId);
 
-impl KeyKind for DiskCounterKey {
-    const PREFIX: u8 = 0x5e;
-    type Row = DiskCounter;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend(self.0.0);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        Some(Self(DiskId(fields.try_into().ok()?)))
-    }
-}
+key_kind!(0x5e: DiskCounterKey(Fixed) => DiskCounter);
 
 impl DiskCounterKey {
     /// What a stored row means in a generation. That of an older generation counts as absent.

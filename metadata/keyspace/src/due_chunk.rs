@@ -7,9 +7,10 @@
 
 use cairn_model::ChunkId;
 
+use super::Present;
 use super::chunk::{ChunkRow, ChunkState};
 use super::chunk_index::{ChunkTotal, IncarnationKey, TotalKey, TotalRow};
-use super::{KeyKind, Present, read_escaped, write_escaped};
+use super::encoding::key_kind;
 
 /// A chunk that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,18 +27,7 @@ impl DueChunkKey {
     }
 }
 
-impl KeyKind for DueChunkKey {
-    const PREFIX: u8 = 0x5f;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        self.0.write(out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        IncarnationKey::read(fields).map(Self)
-    }
-}
+key_kind!(0x5f: DueChunkKey(Nested) => Present);
 
 /// The chunks of a total that wait for the same class.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,20 +51,4 @@ impl DueTotalKey {
     }
 }
 
-impl KeyKind for DueTotalKey {
-    const PREFIX: u8 = 0x63;
-    type Row = TotalRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        write_escaped(self.class.as_bytes(), out);
-        self.total.write(out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (class, rest) = read_escaped(fields)?;
-        Some(Self {
-            class: String::from_utf8(class).ok()?,
-            total: TotalKey::read(rest)?,
-        })
-    }
-}
+key_kind!(0x63: DueTotalKey { class: Escaped, total: Nested } => TotalRow);

@@ -3,24 +3,14 @@
 use bytes::Bytes;
 use cairn_wire::metadata::Job;
 
-use super::{KeyKind, read_escaped, read_u32, write_escaped};
+use super::encoding::key_kind;
+use super::{KeyKind, write_escaped};
 
 /// The name of a job.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JobKey(pub String);
 
-impl KeyKind for JobKey {
-    const PREFIX: u8 = 0x64;
-    type Row = Job;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(self.0.as_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        String::from_utf8(fields.to_vec()).ok().map(Self)
-    }
-}
+key_kind!(0x64: JobKey(Rest) => Job);
 
 /// A page of the data of a job.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,24 +49,4 @@ impl JobPageKey {
     }
 }
 
-impl KeyKind for JobPageKey {
-    const PREFIX: u8 = 0x65;
-    type Row = JobPageRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        write_escaped(self.job.as_bytes(), out);
-        out.push(self.series);
-        out.extend_from_slice(&self.number.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (job, rest) = read_escaped(fields)?;
-        let (series, rest) = rest.split_first()?;
-        let (number, rest) = read_u32(rest)?;
-        rest.is_empty().then_some(Self {
-            job: String::from_utf8(job).ok()?,
-            series: *series,
-            number,
-        })
-    }
-}
+key_kind!(0x65: JobPageKey { job: Escaped, series: Fixed, number: Fixed } => JobPageRow);

@@ -3,7 +3,8 @@
 
 use cairn_model::ChunkId;
 
-use super::{KeyKind, Present, read_u64};
+use super::Present;
+use super::encoding::key_kind;
 
 /// The lease of a chunk. All users of a domain share one lease per chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,18 +24,7 @@ pub struct LeaseRow {
     pub is_counted: bool,
 }
 
-impl KeyKind for LeaseKey {
-    const PREFIX: u8 = 0x52;
-    type Row = LeaseRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        ChunkId::from_bytes(fields).map(Self)
-    }
-}
+key_kind!(0x52: LeaseKey(Fixed) => LeaseRow);
 
 /// The entry of a lease in the order of ends. There is exactly one for each [`LeaseKey`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,23 +35,7 @@ pub struct LeaseEndKey {
     pub chunk: ChunkId,
 }
 
-impl KeyKind for LeaseEndKey {
-    const PREFIX: u8 = 0x53;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.end_ms.to_be_bytes());
-        out.extend_from_slice(&self.chunk.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (end_ms, chunk) = read_u64(fields)?;
-        Some(Self {
-            end_ms,
-            chunk: ChunkId::from_bytes(chunk)?,
-        })
-    }
-}
+key_kind!(0x53: LeaseEndKey { end_ms: Fixed, chunk: Fixed } => Present);
 
 /// The lease of a chunk for one user and one object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,23 +46,7 @@ pub struct TargetLeaseKey {
     pub chunk: ChunkId,
 }
 
-impl KeyKind for TargetLeaseKey {
-    const PREFIX: u8 = 0x5b;
-    type Row = LeaseRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.holder);
-        out.extend_from_slice(&self.chunk.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (holder, chunk) = fields.split_first_chunk()?;
-        Some(Self {
-            holder: *holder,
-            chunk: ChunkId::from_bytes(chunk)?,
-        })
-    }
-}
+key_kind!(0x5b: TargetLeaseKey { holder: Fixed, chunk: Fixed } => LeaseRow);
 
 /// The entry of a target lease in the order of ends. There is exactly one for each [`TargetLeaseKey`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,20 +57,4 @@ pub struct TargetLeaseEndKey {
     pub lease: TargetLeaseKey,
 }
 
-impl KeyKind for TargetLeaseEndKey {
-    const PREFIX: u8 = 0x5c;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.end_ms.to_be_bytes());
-        self.lease.write(out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (end_ms, lease) = read_u64(fields)?;
-        Some(Self {
-            end_ms,
-            lease: TargetLeaseKey::read(lease)?,
-        })
-    }
-}
+key_kind!(0x5c: TargetLeaseEndKey { end_ms: Fixed, lease: Nested } => Present);

@@ -23,6 +23,7 @@ pub mod condemned;
 pub mod deletion;
 pub mod disk_counter;
 pub mod due_chunk;
+mod encoding;
 pub mod encryption_key;
 mod fields;
 pub mod job;
@@ -61,7 +62,7 @@ pub struct RowError {
     pub reason: &'static str,
 }
 
-/// A kind of key, and the type of the rows under it.
+/// A kind of key, and the type of the rows under it. Most kinds implement it with `key_kind!`.
 pub trait KeyKind: Sized {
     /// The first byte of every key of this kind.
     const PREFIX: u8;
@@ -163,13 +164,6 @@ fn write_escaped_open(bytes: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Reads an escaped field. Returns its bytes and the rest.
-pub(crate) fn read_escaped(fields: &[u8]) -> Option<(Vec<u8>, &[u8])> {
-    let mut bytes = Vec::with_capacity(fields.len());
-    let rest = read_escaped_into(fields, &mut bytes)?;
-    Some((bytes, rest))
-}
-
 /// Reads an escaped field and appends it to `bytes`. Returns the rest.
 pub(crate) fn read_escaped_into<'a>(mut fields: &'a [u8], bytes: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
@@ -185,26 +179,6 @@ pub(crate) fn read_escaped_into<'a>(mut fields: &'a [u8], bytes: &mut Vec<u8>) -
             _ => return None,
         }
     }
-}
-
-/// Returns a field that was read, if it is the last one.
-pub(crate) fn last<T>((field, rest): (T, &[u8])) -> Option<T> {
-    rest.is_empty().then_some(field)
-}
-
-pub(crate) fn read_u64(fields: &[u8]) -> Option<(u64, &[u8])> {
-    let (head, rest) = fields.split_first_chunk::<8>()?;
-    Some((u64::from_be_bytes(*head), rest))
-}
-
-pub(crate) fn read_u32(fields: &[u8]) -> Option<(u32, &[u8])> {
-    let (head, rest) = fields.split_first_chunk::<4>()?;
-    Some((u32::from_be_bytes(*head), rest))
-}
-
-pub(crate) fn read_stamp(fields: &[u8]) -> Option<([u8; 16], &[u8])> {
-    let (head, rest) = fields.split_first_chunk::<16>()?;
-    Some((*head, rest))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use cairn_wire::metadata::{Checksum, Content, ExtentWrite};
 
-use super::{KeyKind, last, read_stamp, read_u32, read_u64};
+use super::encoding::key_kind;
 
 /// A manifest that several rows share. Without such a row a manifest has exactly one reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,18 +17,7 @@ pub struct ManifestRow {
     pub refs: u64,
 }
 
-impl KeyKind for ManifestKey {
-    const PREFIX: u8 = 0x40;
-    type Row = ManifestRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_stamp(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x40: ManifestKey(Fixed) => ManifestRow);
 
 /// A page of a manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,21 +61,7 @@ pub struct PagePart {
     pub etag: String,
 }
 
-impl KeyKind for PageKey {
-    const PREFIX: u8 = 0x41;
-    type Row = PageRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.manifest);
-        out.extend_from_slice(&self.page.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (manifest, rest) = read_stamp(fields)?;
-        let (page, rest) = read_u32(rest)?;
-        rest.is_empty().then_some(Self { manifest, page })
-    }
-}
+key_kind!(0x41: PageKey { manifest: Fixed, page: Fixed } => PageRow);
 
 /// A manifest without references. Its pages are released one by one. Keys are ordered by epoch, so
 /// those that must still wait come last.
@@ -117,18 +92,4 @@ pub struct ReleaseRow {
     pub annotations: bool,
 }
 
-impl KeyKind for ReleaseKey {
-    const PREFIX: u8 = 0x43;
-    type Row = ReleaseRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.epoch.to_be_bytes());
-        out.extend_from_slice(&self.manifest);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (epoch, rest) = read_u64(fields)?;
-        let (manifest, rest) = read_stamp(rest)?;
-        rest.is_empty().then_some(Self { epoch, manifest })
-    }
-}
+key_kind!(0x43: ReleaseKey { epoch: Fixed, manifest: Fixed } => ReleaseRow);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::KeyKind;
+use super::encoding::key_kind;
 
 /// The key of [`MasterKeyRow`]. There is one such row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,13 +23,4 @@ pub struct MasterKeyRow {
     pub had_clear_text: bool,
 }
 
-impl KeyKind for MasterKeyKey {
-    const PREFIX: u8 = 0x09;
-    type Row = MasterKeyRow;
-
-    fn write(&self, _out: &mut Vec<u8>) {}
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        fields.is_empty().then_some(Self)
-    }
-}
+key_kind!(0x09: MasterKeyKey => MasterKeyRow);

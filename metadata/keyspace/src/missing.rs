@@ -13,7 +13,8 @@ use std::ops::Bound;
 use cairn_model::{ChunkId, Incarnation};
 
 use super::chunk::{ChunkRow, ChunkState};
-use super::{KeyKind, Present, read_stamp, read_u32};
+use super::encoding::key_kind;
+use super::{KeyKind, Present};
 
 /// A chunk that needs a repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -117,59 +118,8 @@ impl MissingDiskKey {
     }
 }
 
-impl KeyKind for RepairKey {
-    const PREFIX: u8 = 0x55;
-    type Row = Present;
+key_kind!(0x55: RepairKey { spare: Fixed, chunk: Fixed } => Present);
 
-    fn write(&self, out: &mut Vec<u8>) {
-        out.push(self.spare);
-        out.extend_from_slice(&self.chunk.to_bytes());
-    }
+key_kind!(0x56: MissingSlotKey { shard: Fixed, place: Fixed, chunk: Fixed } => Present);
 
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (spare, chunk) = fields.split_first()?;
-        Some(Self {
-            spare: *spare,
-            chunk: ChunkId::from_bytes(chunk)?,
-        })
-    }
-}
-
-impl KeyKind for MissingSlotKey {
-    const PREFIX: u8 = 0x56;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.push(self.shard);
-        out.extend_from_slice(&self.place.to_be_bytes());
-        out.extend_from_slice(&self.chunk.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (shard, rest) = fields.split_first()?;
-        let (place, chunk) = read_u32(rest)?;
-        Some(Self {
-            shard: *shard,
-            place,
-            chunk: ChunkId::from_bytes(chunk)?,
-        })
-    }
-}
-
-impl KeyKind for MissingDiskKey {
-    const PREFIX: u8 = 0x57;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.disk);
-        out.extend_from_slice(&self.chunk.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (disk, chunk) = read_stamp(fields)?;
-        Some(Self {
-            disk,
-            chunk: ChunkId::from_bytes(chunk)?,
-        })
-    }
-}
+key_kind!(0x57: MissingDiskKey { disk: Fixed, chunk: Fixed } => Present);

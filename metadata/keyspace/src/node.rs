@@ -3,24 +3,13 @@
 
 use cairn_wire::metadata::Node;
 
-use super::{KeyKind, last, read_u64};
+use super::encoding::key_kind;
 
 /// The id of a node. The node draws it at random, and it is not used again after the node has left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NodeKey(pub u64);
 
-impl KeyKind for NodeKey {
-    const PREFIX: u8 = 0x07;
-    type Row = Node;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u64(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x07: NodeKey(Fixed) => Node);
 
 /// The SHA-256 of a join token. The token itself is not stored, so it cannot be taken from a copy
 /// of the store.
@@ -38,15 +27,4 @@ pub struct JoinTokenRow {
     pub end_ms: u64,
 }
 
-impl KeyKind for JoinTokenKey {
-    const PREFIX: u8 = 0x08;
-    type Row = JoinTokenRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        fields.try_into().ok().map(Self)
-    }
-}
+key_kind!(0x08: JoinTokenKey(Fixed) => JoinTokenRow);

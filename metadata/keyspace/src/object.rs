@@ -8,11 +8,9 @@ use bytes::Bytes;
 use cairn_model::RowVersion;
 use cairn_wire::metadata::{Annotations, Attributes, Content, Stamps};
 
+use super::encoding::key_kind;
 use super::fields::{Fields, Value};
-use super::{
-    KeyKind, RowError, read_escaped, read_escaped_into, read_u64, rows_of_key, rows_of_keys_with,
-    write_escaped,
-};
+use super::{KeyKind, RowError, read_escaped_into, rows_of_key, rows_of_keys_with};
 
 /// The key of the newest version of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,18 +125,7 @@ pub struct InlineRow {
     pub bytes: Bytes,
 }
 
-impl KeyKind for InlineKey {
-    const PREFIX: u8 = 0x34;
-    type Row = InlineRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        RowVersion::from_bytes(fields).map(Self)
-    }
-}
+key_kind!(0x34: InlineKey(Fixed) => InlineRow);
 
 /// The fields of an [`ObjectRow`] that a listing shows, read in place.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -300,8 +287,8 @@ impl ObjectKey {
         key.clear();
         encoded
             .strip_prefix(&[Self::PREFIX])
-            .and_then(read_u64)
-            .and_then(|(_, fields)| read_escaped_into(fields, key))
+            .and_then(|fields| fields.get(size_of::<u64>()..))
+            .and_then(|fields| read_escaped_into(fields, key))
             .filter(|rest| rest.is_empty())
             .map(drop)
             .ok_or(RowError {
@@ -323,21 +310,7 @@ impl ObjectKey {
     }
 }
 
-impl KeyKind for ObjectKey {
-    const PREFIX: u8 = 0x30;
-    type Row = ObjectRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.bucket.to_be_bytes());
-        write_escaped(&self.key, out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (bucket, rest) = read_u64(fields)?;
-        let (key, rest) = read_escaped(rest)?;
-        rest.is_empty().then_some(Self { bucket, key })
-    }
-}
+key_kind!(0x30: ObjectKey { bucket: Fixed, key: Escaped } => ObjectRow);
 
 #[cfg(test)]
 mod tests {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{KeyKind, last, read_u32};
+use super::encoding::key_kind;
 
 /// The [number](cairn_model::incarnation::partition_number) of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -123,15 +123,4 @@ impl PartitionRow {
     }
 }
 
-impl KeyKind for PartitionKey {
-    const PREFIX: u8 = 0x04;
-    type Row = PartitionRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u32(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x04: PartitionKey(Fixed) => PartitionRow);

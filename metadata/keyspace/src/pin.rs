@@ -5,7 +5,8 @@
 
 use cairn_model::ChunkId;
 
-use super::{KeyKind, Present, read_stamp, read_u64};
+use super::encoding::{Encoding, Fixed, Nested, key_kind};
+use super::{KeyKind, Present};
 
 /// What is pinned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,31 +20,26 @@ pub enum PinTarget {
 impl PinTarget {
     const CHUNK: u8 = 1;
     const MANIFEST: u8 = 2;
+}
 
-    fn write(&self, out: &mut Vec<u8>) {
-        match self {
-            Self::Chunk(chunk) => {
-                out.push(Self::CHUNK);
+impl Encoding<PinTarget> for Nested {
+    fn write(target: &PinTarget, out: &mut Vec<u8>) {
+        match target {
+            PinTarget::Chunk(chunk) => {
+                out.push(PinTarget::CHUNK);
                 out.extend_from_slice(&chunk.to_bytes());
             }
-            Self::Manifest(manifest) => {
-                out.push(Self::MANIFEST);
+            PinTarget::Manifest(manifest) => {
+                out.push(PinTarget::MANIFEST);
                 out.extend_from_slice(manifest);
             }
         }
     }
 
-    fn read(fields: &[u8]) -> Option<(Self, &[u8])> {
-        let (kind, rest) = fields.split_first()?;
-        match *kind {
-            Self::CHUNK => {
-                let (chunk, rest) = rest.split_at_checked(ChunkId::LEN)?;
-                Some((Self::Chunk(ChunkId::from_bytes(chunk)?), rest))
-            }
-            Self::MANIFEST => {
-                let (manifest, rest) = read_stamp(rest)?;
-                Some((Self::Manifest(manifest), rest))
-            }
+    fn read(rest: &mut &[u8]) -> Option<PinTarget> {
+        match Fixed::read(rest)? {
+            PinTarget::CHUNK => Fixed::read(rest).map(PinTarget::Chunk),
+            PinTarget::MANIFEST => Fixed::read(rest).map(PinTarget::Manifest),
             _ => None,
         }
     }
@@ -63,26 +59,12 @@ impl PinKey {
     #[must_use]
     pub fn of(target: &PinTarget) -> Vec<u8> {
         let mut prefix = vec![Self::PREFIX];
-        target.write(&mut prefix);
+        Nested::write(target, &mut prefix);
         prefix
     }
 }
 
-impl KeyKind for PinKey {
-    const PREFIX: u8 = 0x54;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        self.target.write(out);
-        out.extend_from_slice(&self.session.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (target, rest) = PinTarget::read(fields)?;
-        let (session, rest) = read_u64(rest)?;
-        rest.is_empty().then_some(Self { target, session })
-    }
-}
+key_kind!(0x54: PinKey { target: Nested, session: Fixed } => Present);
 
 /// A pin, found by its session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,18 +75,4 @@ pub struct SessionPinKey {
     pub target: PinTarget,
 }
 
-impl KeyKind for SessionPinKey {
-    const PREFIX: u8 = 0x13;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.session.to_be_bytes());
-        self.target.write(out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (session, rest) = read_u64(fields)?;
-        let (target, rest) = PinTarget::read(rest)?;
-        rest.is_empty().then_some(Self { session, target })
-    }
-}
+key_kind!(0x13: SessionPinKey { session: Fixed, target: Nested } => Present);

@@ -2,7 +2,8 @@
 
 use cairn_model::RowVersion;
 
-use super::{KeyKind, Present, read_escaped, read_u64, write_escaped};
+use super::Present;
+use super::encoding::key_kind;
 
 /// A version that waits for the coding of its storage class.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,24 +16,4 @@ pub struct RecodingKey {
     pub version: RowVersion,
 }
 
-impl KeyKind for RecodingKey {
-    const PREFIX: u8 = 0x66;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.bucket.to_be_bytes());
-        write_escaped(&self.key, out);
-        out.extend_from_slice(&self.version.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (bucket, rest) = read_u64(fields)?;
-        let (key, rest) = read_escaped(rest)?;
-        let version = RowVersion::from_bytes(rest)?;
-        Some(Self {
-            bucket,
-            key,
-            version,
-        })
-    }
-}
+key_kind!(0x66: RecodingKey { bucket: Fixed, key: Escaped, version: Fixed } => Present);

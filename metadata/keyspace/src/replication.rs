@@ -10,7 +10,8 @@
 use cairn_model::RowVersion;
 use cairn_wire::metadata::{Destination, Replica, Target};
 
-use super::{KeyKind, Present, read_escaped, read_u64, write_escaped};
+use super::encoding::key_kind;
+use super::{KeyKind, Present, write_escaped};
 
 /// A destination of a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,20 +32,7 @@ impl DestinationKey {
     }
 }
 
-impl KeyKind for DestinationKey {
-    const PREFIX: u8 = 0x67;
-    type Row = Destination;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.bucket.to_be_bytes());
-        out.extend_from_slice(&self.id.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (bucket, rest) = read_u64(fields)?;
-        RowVersion::from_bytes(rest).map(|id| Self { bucket, id })
-    }
-}
+key_kind!(0x67: DestinationKey { bucket: Fixed, id: Fixed } => Destination);
 
 /// A version in a destination. The versions of a key are in order, the newest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,27 +67,7 @@ impl ReplicaKey {
     }
 }
 
-impl KeyKind for ReplicaKey {
-    const PREFIX: u8 = 0x68;
-    type Row = Replica;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.destination.to_bytes());
-        write_escaped(&self.key, out);
-        out.extend(self.version.to_bytes().map(|byte| !byte));
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (destination, rest) = fields.split_at_checked(RowVersion::LEN)?;
-        let (key, rest) = read_escaped(rest)?;
-        let inverted = <[u8; RowVersion::LEN]>::try_from(rest).ok()?;
-        Some(Self {
-            destination: RowVersion::from_bytes(destination)?,
-            key,
-            version: RowVersion::from_bytes(&inverted.map(|byte| !byte))?,
-        })
-    }
-}
+key_kind!(0x68: ReplicaKey { destination: Fixed, key: Escaped, version: Inverted } => Replica);
 
 /// A version whose replication has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,32 +81,10 @@ impl FailedKey {
     }
 }
 
-impl KeyKind for FailedKey {
-    const PREFIX: u8 = 0x69;
-    type Row = Present;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        self.0.write(out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        ReplicaKey::read(fields).map(Self)
-    }
-}
+key_kind!(0x69: FailedKey(Nested) => Present);
 
 /// The name of a target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetKey(pub String);
 
-impl KeyKind for TargetKey {
-    const PREFIX: u8 = 0x6a;
-    type Row = Target;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(self.0.as_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        String::from_utf8(fields.to_vec()).ok().map(Self)
-    }
-}
+key_kind!(0x6a: TargetKey(Rest) => Target);

@@ -17,18 +17,9 @@ use cairn_wire::metadata::{
     BucketQueue, Content, Inbox, OwedKind, OwedVersion, SharedBucket, SharedRow,
 };
 
+use super::encoding::{Encoding, Escaped, Fixed, Nested, key_kind};
 use super::site::{SharedBucketKey, TombstoneKey};
-use super::{KeyKind, Present, last, read_escaped, read_u32, read_u64, write_escaped};
-
-fn read_position(fields: &[u8]) -> Option<(RowVersion, &[u8])> {
-    let (position, rest) = fields.split_at_checked(RowVersion::LEN)?;
-    Some((RowVersion::from_bytes(position)?, rest))
-}
-
-fn read_text(fields: &[u8]) -> Option<(String, &[u8])> {
-    let (text, rest) = read_escaped(fields)?;
-    Some((String::from_utf8(text).ok()?, rest))
-}
+use super::{KeyKind, Present, write_escaped};
 
 fn keys_after(prefix: u8, position: RowVersion) -> Vec<u8> {
     [[prefix].as_slice(), &position.to_bytes()].concat()
@@ -38,18 +29,7 @@ fn keys_after(prefix: u8, position: RowVersion) -> Vec<u8> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InboxKey(pub u32);
 
-impl KeyKind for InboxKey {
-    const PREFIX: u8 = 0x7b;
-    type Row = Inbox;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u32(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x7b: InboxKey(Fixed) => Inbox);
 
 /// The queue of a bucket in an inbox. It exists while it has rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,12 +66,13 @@ impl KeyKind for QueueKey {
         write_escaped(self.bucket.name.as_bytes(), out);
     }
 
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (inbox, rest) = read_position(fields)?;
-        let (owner, rest) = read_text(rest)?;
-        let name = read_text(rest).and_then(last)?;
+    fn read(mut fields: &[u8]) -> Option<Self> {
+        let rest = &mut fields;
+        let inbox = Fixed::read(rest)?;
+        let owner = Escaped::read(rest)?;
+        let name = Escaped::read(rest)?;
         let bucket = SharedBucketKey { name, owner };
-        Some(Self { inbox, bucket })
+        rest.is_empty().then_some(Self { inbox, bucket })
     }
 }
 
@@ -149,21 +130,7 @@ pub struct QueuedRow {
     pub sender_domain: u64,
 }
 
-impl KeyKind for QueuedKey {
-    const PREFIX: u8 = 0x7d;
-    type Row = QueuedRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.queue.to_bytes());
-        out.extend_from_slice(&self.position.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (queue, rest) = read_position(fields)?;
-        let position = read_position(rest).and_then(last)?;
-        Some(Self { queue, position })
-    }
-}
+key_kind!(0x7d: QueuedKey { queue: Fixed, position: Fixed } => QueuedRow);
 
 /// Finds the waiting rows of a version and of its annotations. A record of an account has its kind as the key, no version,
 /// and its name as the annotation.
@@ -215,13 +182,14 @@ impl KeyKind for QueuedNameKey {
         out.extend_from_slice(&self.row.position.to_bytes());
     }
 
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (queue, rest) = read_position(fields)?;
-        let (key, rest) = read_escaped(rest)?;
-        let (version, rest) = read_position(rest)?;
-        let (annotation, rest) = read_text(rest)?;
-        let position = read_position(rest).and_then(last)?;
-        Some(Self {
+    fn read(mut fields: &[u8]) -> Option<Self> {
+        let rest = &mut fields;
+        let queue = Fixed::read(rest)?;
+        let key = Escaped::read(rest)?;
+        let version = Fixed::read(rest)?;
+        let annotation = Escaped::read(rest)?;
+        let position = Fixed::read(rest)?;
+        rest.is_empty().then_some(Self {
             row: QueuedKey { queue, position },
             key,
             version,
@@ -268,17 +236,18 @@ impl KeyKind for OwedKey {
         out.extend_from_slice(&self.name.version.to_bytes());
     }
 
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (name, rest) = read_text(fields)?;
-        let (owner, rest) = read_text(rest)?;
-        let (kind, rest) = rest.split_first()?;
-        let (key, rest) = read_escaped(rest)?;
-        Some(Self {
-            kind: OwedKind::try_from(i32::from(*kind)).ok()?,
+    fn read(mut fields: &[u8]) -> Option<Self> {
+        let rest = &mut fields;
+        let bucket = Nested::read(rest)?;
+        let kind: u8 = Fixed::read(rest)?;
+        let key = Escaped::read(rest)?;
+        let version = Fixed::read(rest)?;
+        rest.is_empty().then_some(Self {
+            kind: OwedKind::try_from(i32::from(kind)).ok()?,
             name: TombstoneKey {
-                bucket: SharedBucketKey { name, owner },
+                bucket,
                 key,
-                version: read_position(rest).and_then(last)?,
+                version,
             },
         })
     }
@@ -325,18 +294,7 @@ pub struct Hold {
     pub bytes: u64,
 }
 
-impl KeyKind for HoldsKey {
-    const PREFIX: u8 = 0x80;
-    type Row = HoldsRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u64(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x80: HoldsKey(Fixed) => HoldsRow);
 
 /// A content that a hold keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -364,21 +322,7 @@ pub struct KeptRow {
     pub length: u64,
 }
 
-impl KeyKind for KeptKey {
-    const PREFIX: u8 = 0x81;
-    type Row = KeptRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.hold.to_bytes());
-        out.extend_from_slice(&self.number.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (hold, rest) = read_position(fields)?;
-        let number = read_u64(rest).and_then(last)?;
-        Some(Self { hold, number })
-    }
-}
+key_kind!(0x81: KeptKey { hold: Fixed, number: Fixed } => KeptRow);
 
 /// The settings that a peer has sent for a bucket with owed deletions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -413,20 +357,4 @@ pub struct WithheldRow {
     pub own: Bytes,
 }
 
-impl KeyKind for WithheldKey {
-    const PREFIX: u8 = 0x82;
-    type Row = WithheldRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        self.bucket.write(out);
-        out.extend_from_slice(&self.member.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (name, rest) = read_text(fields)?;
-        let (owner, rest) = read_text(rest)?;
-        let member = read_u32(rest).and_then(last)?;
-        let bucket = SharedBucketKey { name, owner };
-        Some(Self { bucket, member })
-    }
-}
+key_kind!(0x82: WithheldKey { bucket: Nested, member: Fixed } => WithheldRow);

@@ -2,7 +2,7 @@
 
 use cairn_wire::metadata::Reply;
 
-use super::{KeyKind, last, read_stamp, read_u64};
+use super::encoding::key_kind;
 
 /// A session id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,18 +29,7 @@ pub struct SessionRow {
     pub is_degraded: bool,
 }
 
-impl KeyKind for SessionKey {
-    const PREFIX: u8 = 0x10;
-    type Row = SessionRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u64(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x10: SessionKey(Fixed) => SessionRow);
 
 /// The idempotency key of a command, under which its reply is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,21 +40,7 @@ pub struct OutcomeKey {
     pub operation: u64,
 }
 
-impl KeyKind for OutcomeKey {
-    const PREFIX: u8 = 0x11;
-    type Row = Reply;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.session.to_be_bytes());
-        out.extend_from_slice(&self.operation.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (session, rest) = read_u64(fields)?;
-        let (operation, rest) = read_u64(rest)?;
-        rest.is_empty().then_some(Self { session, operation })
-    }
-}
+key_kind!(0x11: OutcomeKey { session: Fixed, operation: Fixed } => Reply);
 
 /// A manifest that a session has staged and that no object or part uses yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,18 +68,4 @@ pub struct StagedRow {
     pub domain: u64,
 }
 
-impl KeyKind for StagedKey {
-    const PREFIX: u8 = 0x12;
-    type Row = StagedRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.session.to_be_bytes());
-        out.extend_from_slice(&self.manifest);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (session, rest) = read_u64(fields)?;
-        let (manifest, rest) = read_stamp(rest)?;
-        rest.is_empty().then_some(Self { session, manifest })
-    }
-}
+key_kind!(0x12: StagedKey { session: Fixed, manifest: Fixed } => StagedRow);

@@ -22,43 +22,24 @@ use cairn_wire::metadata::{
 };
 
 use super::bucket::BucketNameRow;
+use super::encoding::{Encoding, Fixed, Nested, Rest, key_kind};
 use super::object::ObjectRow;
 use super::user::RecordKey;
 use super::version::VersionKey;
-use super::{KeyKind, last, read_escaped, read_u32, write_escaped};
+use super::{KeyKind, write_escaped};
 
 /// The key of the progress. The stored row lacks the positions that only the change log tells, so that a write of a client
 /// does not change it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProgressKey;
 
-impl KeyKind for ProgressKey {
-    const PREFIX: u8 = 0x70;
-    type Row = SiteProgress;
-
-    fn write(&self, _out: &mut Vec<u8>) {}
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        fields.is_empty().then_some(Self)
-    }
-}
+key_kind!(0x70: ProgressKey => SiteProgress);
 
 /// A site that is or was a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberKey(pub u32);
 
-impl KeyKind for MemberKey {
-    const PREFIX: u8 = 0x71;
-    type Row = SharedMember;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u32(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x71: MemberKey(Fixed) => SharedMember);
 
 /// A bucket, as all sites name it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,16 +59,6 @@ impl SharedBucketKey {
             owner: bucket.owner.clone(),
         }
     }
-
-    fn read_first(fields: &[u8]) -> Option<(Self, &[u8])> {
-        let (name, rest) = read_escaped(fields)?;
-        let (owner, rest) = read_escaped(rest)?;
-        let (name, owner) = (
-            String::from_utf8(name).ok()?,
-            String::from_utf8(owner).ok()?,
-        );
-        Some((Self { name, owner }, rest))
-    }
 }
 
 /// What sites know about a bucket besides its own rows. A bucket from before the cluster became a site has no such row
@@ -102,19 +73,7 @@ pub struct SharedBucketRow {
     pub position: Bytes,
 }
 
-impl KeyKind for SharedBucketKey {
-    const PREFIX: u8 = 0x72;
-    type Row = SharedBucketRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        write_escaped(self.name.as_bytes(), out);
-        write_escaped(self.owner.as_bytes(), out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        Self::read_first(fields).and_then(last)
-    }
-}
+key_kind!(0x72: SharedBucketKey { name: Escaped, owner: Escaped } => SharedBucketRow);
 
 /// A version, as all sites name it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -138,37 +97,7 @@ pub struct TombstoneRow {
     pub position: Bytes,
 }
 
-impl KeyKind for TombstoneKey {
-    const PREFIX: u8 = 0x73;
-    type Row = TombstoneRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        self.bucket.write(out);
-        write_escaped(&self.key, out);
-        out.extend_from_slice(&self.version.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        Self::read_first(fields).and_then(last)
-    }
-}
-
-impl TombstoneKey {
-    fn read_first(fields: &[u8]) -> Option<(Self, &[u8])> {
-        let (bucket, rest) = SharedBucketKey::read_first(fields)?;
-        let (key, rest) = read_escaped(rest)?;
-        let (version, rest) = rest.split_at_checked(RowVersion::LEN)?;
-        let version = RowVersion::from_bytes(version)?;
-        Some((
-            Self {
-                bucket,
-                key,
-                version,
-            },
-            rest,
-        ))
-    }
-}
+key_kind!(0x73: TombstoneKey { bucket: Nested, key: Escaped, version: Fixed } => TombstoneRow);
 
 /// The position at which a tombstone was written. Tombstones are purged in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -182,18 +111,7 @@ pub struct PurgeRow {
     pub key: Bytes,
 }
 
-impl KeyKind for PurgeKey {
-    const PREFIX: u8 = 0x74;
-    type Row = PurgeRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        RowVersion::from_bytes(fields).map(Self)
-    }
-}
+key_kind!(0x74: PurgeKey(Fixed) => PurgeRow);
 
 /// A register is a row that sites replace as a whole.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -257,21 +175,16 @@ impl KeyKind for RegisterKey {
     }
 
     fn read(fields: &[u8]) -> Option<Self> {
-        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
-        match fields.split_first()? {
-            (1, rest) => text(rest).map(Self::AccessKey),
-            (2, rest) => RecordKey::read(rest).map(Self::Record),
-            (10, rest) => {
-                let (member, name) = rest.split_first_chunk()?;
-                Some(Self::LocalBucket {
-                    name: text(name)?,
-                    member: u32::from_be_bytes(*member),
-                })
-            }
-            (3, rest) => {
-                let (version, name) = TombstoneKey::read_first(rest)?;
-                Some(Self::Annotation(version, text(name)?))
-            }
+        let (variant, mut fields) = fields.split_first()?;
+        let rest = &mut fields;
+        match variant {
+            1 => Rest::read(rest).map(Self::AccessKey),
+            2 => RecordKey::read(rest).map(Self::Record),
+            10 => Some(Self::LocalBucket {
+                member: Fixed::read(rest)?,
+                name: Rest::read(rest)?,
+            }),
+            3 => Some(Self::Annotation(Nested::read(rest)?, Rest::read(rest)?)),
             _ => None,
         }
     }
@@ -292,18 +205,7 @@ pub struct ConflictRow {
     pub knew: Option<Bytes>,
 }
 
-impl KeyKind for ConflictKey {
-    const PREFIX: u8 = 0x76;
-    type Row = ConflictRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        self.0.write(out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        VersionKey::read(fields).map(Self)
-    }
-}
+key_kind!(0x76: ConflictKey(Nested) => ConflictRow);
 
 /// A bucket of another site whose name a local bucket or one of another owner has here. This row replaces its `0x20` row, so
 /// clients cannot reach it.
@@ -320,18 +222,7 @@ impl ShadowedKey {
     }
 }
 
-impl KeyKind for ShadowedKey {
-    const PREFIX: u8 = 0x77;
-    type Row = BucketNameRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        self.0.write(out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        SharedBucketKey::read(fields).map(Self)
-    }
-}
+key_kind!(0x77: ShadowedKey(Nested) => BucketNameRow);
 
 /// A row that sites merge part by part. Its history exists as long as the row or its tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -378,11 +269,12 @@ impl KeyKind for HistoryKey {
     }
 
     fn read(fields: &[u8]) -> Option<Self> {
-        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
-        match fields.split_first()? {
-            (1, rest) => text(rest).map(Self::AccessKey),
-            (2, rest) => RecordKey::read(rest).map(Self::Record),
-            (3, rest) => text(rest).map(Self::Account),
+        let (variant, mut fields) = fields.split_first()?;
+        let rest = &mut fields;
+        match variant {
+            1 => Rest::read(rest).map(Self::AccessKey),
+            2 => RecordKey::read(rest).map(Self::Record),
+            3 => Rest::read(rest).map(Self::Account),
             _ => None,
         }
     }
@@ -400,31 +292,11 @@ pub struct RestrictionsRow {
     pub restrictions: Vec<SiteRestriction>,
 }
 
-impl KeyKind for RestrictionsKey {
-    const PREFIX: u8 = 0x79;
-    type Row = RestrictionsRow;
-
-    fn write(&self, _out: &mut Vec<u8>) {}
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        fields.is_empty().then_some(Self)
-    }
-}
+key_kind!(0x79: RestrictionsKey => RestrictionsRow);
 
 /// The deleted bucket that had this name before. Another site can still send versions that were written to it. The row
 /// exists until all sites have confirmed its position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerBucketKey(pub SharedBucketKey);
 
-impl KeyKind for FormerBucketKey {
-    const PREFIX: u8 = 0x7a;
-    type Row = SharedBucketRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        self.0.write(out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        SharedBucketKey::read(fields).map(Self)
-    }
-}
+key_kind!(0x7a: FormerBucketKey(Nested) => SharedBucketRow);

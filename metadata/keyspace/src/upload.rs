@@ -4,10 +4,8 @@
 use bytes::Bytes;
 use cairn_wire::metadata::{Attributes, Checksum, Content};
 
-use super::{
-    KeyKind, last, read_escaped, read_stamp, read_u32, read_u64, rows_of_key, rows_of_keys_with,
-    write_escaped,
-};
+use super::encoding::key_kind;
+use super::{KeyKind, rows_of_key, rows_of_keys_with};
 
 /// A multipart upload. Uploads of the same S3 key are ordered by their stamps, the oldest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,27 +61,7 @@ impl UploadKey {
     }
 }
 
-impl KeyKind for UploadKey {
-    const PREFIX: u8 = 0x31;
-    type Row = UploadRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.bucket.to_be_bytes());
-        write_escaped(&self.key, out);
-        out.extend_from_slice(&self.upload);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (bucket, rest) = read_u64(fields)?;
-        let (key, rest) = read_escaped(rest)?;
-        let (upload, rest) = read_stamp(rest)?;
-        rest.is_empty().then_some(Self {
-            bucket,
-            key,
-            upload,
-        })
-    }
-}
+key_kind!(0x31: UploadKey { bucket: Fixed, key: Escaped, upload: Fixed } => UploadRow);
 
 /// A part of an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -125,21 +103,7 @@ impl PartKey {
     }
 }
 
-impl KeyKind for PartKey {
-    const PREFIX: u8 = 0x32;
-    type Row = PartRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.upload);
-        out.extend_from_slice(&self.number.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (upload, rest) = read_stamp(fields)?;
-        let (number, rest) = read_u32(rest)?;
-        rest.is_empty().then_some(Self { upload, number })
-    }
-}
+key_kind!(0x32: PartKey { upload: Fixed, number: Fixed } => PartRow);
 
 /// An upload that was completed or aborted and has parts to release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -153,15 +117,4 @@ pub struct DeadUploadRow {
     pub domain: u64,
 }
 
-impl KeyKind for DeadUploadKey {
-    const PREFIX: u8 = 0x33;
-    type Row = DeadUploadRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_stamp(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x33: DeadUploadKey(Fixed) => DeadUploadRow);

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cairn_wire::metadata::{Quota, Usage};
 
-use super::{KeyKind, last, read_u64};
+use super::encoding::key_kind;
 
 /// A bucket's id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,28 +63,6 @@ impl UsageRow {
     }
 }
 
-impl KeyKind for BucketUsageKey {
-    const PREFIX: u8 = 0x24;
-    type Row = UsageRow;
+key_kind!(0x24: BucketUsageKey(Fixed) => UsageRow);
 
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u64(fields).and_then(last).map(Self)
-    }
-}
-
-impl KeyKind for AccountUsageKey {
-    const PREFIX: u8 = 0x25;
-    type Row = UsageRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_be_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        read_u64(fields).and_then(last).map(Self)
-    }
-}
+key_kind!(0x25: AccountUsageKey(Fixed) => UsageRow);

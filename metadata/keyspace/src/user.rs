@@ -9,24 +9,14 @@ use bytes::Bytes;
 use cairn_wire::metadata::{Header, User};
 
 use super::deletion::Forgotten;
-use super::{KeyKind, read_escaped, write_escaped};
+use super::encoding::key_kind;
+use super::{KeyKind, write_escaped};
 
 /// An access key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserKey(pub String);
 
-impl KeyKind for UserKey {
-    const PREFIX: u8 = 0x05;
-    type Row = User;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(self.0.as_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        String::from_utf8(fields.to_vec()).ok().map(Self)
-    }
-}
+key_kind!(0x05: UserKey(Rest) => User);
 
 /// An account id. Its row stays when the account has no access key any more. An account that gets a
 /// new one under this id owns the same buckets and has the same deduplication domain.
@@ -104,36 +94,6 @@ impl RecordKey {
     }
 }
 
-impl KeyKind for RecordKey {
-    const PREFIX: u8 = 0x0a;
-    type Row = RecordRow;
+key_kind!(0x0a: RecordKey { account: Escaped, kind: Fixed, name: Rest } => RecordRow);
 
-    fn write(&self, out: &mut Vec<u8>) {
-        write_escaped(self.account.as_bytes(), out);
-        out.push(self.kind);
-        out.extend_from_slice(self.name.as_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (account, rest) = read_escaped(fields)?;
-        let (kind, name) = rest.split_first()?;
-        Some(Self {
-            account: String::from_utf8(account).ok()?,
-            kind: *kind,
-            name: String::from_utf8(name.to_vec()).ok()?,
-        })
-    }
-}
-
-impl KeyKind for AccountKey {
-    const PREFIX: u8 = 0x06;
-    type Row = AccountRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(self.0.as_bytes());
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        String::from_utf8(fields.to_vec()).ok().map(Self)
-    }
-}
+key_kind!(0x06: AccountKey(Rest) => AccountRow);

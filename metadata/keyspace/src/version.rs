@@ -7,8 +7,9 @@
 use bytes::Bytes;
 use cairn_model::RowVersion;
 
+use super::encoding::key_kind;
 use super::object::ObjectRow;
-use super::{KeyKind, read_escaped, read_u64, rows_of_key, rows_of_keys_with, write_escaped};
+use super::{KeyKind, rows_of_key, rows_of_keys_with};
 
 /// The key of an older version or a delete marker. The versions of a key are in order, the newest
 /// first.
@@ -36,28 +37,7 @@ impl VersionKey {
     }
 }
 
-impl KeyKind for VersionKey {
-    const PREFIX: u8 = 0x35;
-    type Row = ObjectRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.bucket.to_be_bytes());
-        write_escaped(&self.key, out);
-        out.extend(self.version.to_bytes().map(|byte| !byte));
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (bucket, rest) = read_u64(fields)?;
-        let (key, rest) = read_escaped(rest)?;
-        let inverted = <[u8; RowVersion::LEN]>::try_from(rest).ok()?;
-        let version = RowVersion::from_bytes(&inverted.map(|byte| !byte))?;
-        Some(Self {
-            bucket,
-            key,
-            version,
-        })
-    }
-}
+key_kind!(0x35: VersionKey { bucket: Fixed, key: Escaped, version: Inverted } => ObjectRow);
 
 /// The key under which the null version is found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,18 +56,4 @@ pub struct NullVersionRow {
     pub version: Bytes,
 }
 
-impl KeyKind for NullVersionKey {
-    const PREFIX: u8 = 0x36;
-    type Row = NullVersionRow;
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.bucket.to_be_bytes());
-        write_escaped(&self.key, out);
-    }
-
-    fn read(fields: &[u8]) -> Option<Self> {
-        let (bucket, rest) = read_u64(fields)?;
-        let (key, rest) = read_escaped(rest)?;
-        rest.is_empty().then_some(Self { bucket, key })
-    }
-}
+key_kind!(0x36: NullVersionKey { bucket: Fixed, key: Escaped } => NullVersionRow);

@@ -449,7 +449,10 @@ fn keys_have_their_stored_bytes() {
 
 /// The kind that a line of source code declares.
 fn declared_kind(line: &str) -> Option<&str> {
-    let rest = line.strip_prefix("impl KeyKind for ")?;
+    let rest = match line.strip_prefix("key_kind!(") {
+        Some(arguments) => arguments.split_once(": ")?.1,
+        None => line.strip_prefix("impl KeyKind for ")?,
+    };
     rest.split(|c: char| !c.is_alphanumeric()).next()
 }
 
