@@ -99,20 +99,6 @@ async fn details(
     names: Vec<ListedName<'_>>,
     as_of: Option<Timestamp>,
 ) -> Result<Vec<ListedDetails>, S3Error> {
-    // Boxed, because few listings need the memory for it.
-    let all = Box::pin(
-        call.gateway
-            .admin
-            .catalog
-            .details(call.access()?, &names, as_of),
-    )
-    .await?;
-    Ok(all
-        .into_iter()
-        .map(|one| ListedDetails {
-            headers: one.headers,
-            encryption: one.encryption,
-            tags: one.tags,
-        })
-        .collect())
+    let catalog = &call.gateway.admin.catalog;
+    catalog.details(call.access()?, &names, as_of).await
 }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use cairn_api::error::ErrorResponse;
 use cairn_s3::S3Error;
 use http::{Response, StatusCode};
-use serde::Deserialize;
 use serde_json::{Map, Value};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -21,24 +21,12 @@ const MESSAGE_LEN_MAX: usize = 1 << 10;
 const DETAILS_LEN_MAX: usize = 2 << 10;
 const DETAIL_ITEMS_MAX: usize = 20;
 
-#[derive(Deserialize)]
-struct ErrorDocument {
-    error: ErrorMembers,
-}
-
-#[derive(Deserialize)]
-struct ErrorMembers {
-    code: String,
-    message: String,
-    details: Map<String, Value>,
-}
-
 /// Returns the status of a response that is no success.
 pub(crate) async fn of_response(response: Response<Body>) -> Status {
     let status = response.status();
     let response = documents::whole(response).await.unwrap_or_default();
     let mut refused = match serde_json::from_slice(response.body()) {
-        Ok(ErrorDocument { error }) => {
+        Ok(ErrorResponse { error }) => {
             let mut refused = named(status, &error.code, &error.message);
             add_details(refused.metadata_mut(), error.details);
             refused

@@ -2,13 +2,14 @@
 
 use cairn_api::catalog as api;
 use cairn_objects::{S3Error, Timestamp, VersionId};
+use cairn_s3::api::ListedDetails;
 use cairn_s3::object_headers::DEFAULT_CONTENT_TYPE;
 use cairn_service::storage_classes;
 use cairn_wire::metadata::CatalogEntry;
 
+use crate::ListedName;
 use crate::progress::SearchPage;
 use crate::search::SearchCall;
-use crate::{ListedName, ObjectDetails};
 
 impl SearchCall<'_> {
     pub(crate) async fn answer(&self, page: SearchPage) -> Result<api::CatalogPage, S3Error> {
@@ -48,7 +49,7 @@ impl SearchCall<'_> {
     }
 
     /// Returns the details of entries of one bucket, if they are wanted.
-    async fn details_of(&self, entries: &[CatalogEntry]) -> Result<Vec<ObjectDetails>, S3Error> {
+    async fn details_of(&self, entries: &[CatalogEntry]) -> Result<Vec<ListedDetails>, S3Error> {
         if self.request.wants_details
             && let Some(first) = entries.first()
             && let Some(access) = self.open(first.rank().bucket).await?
@@ -67,7 +68,7 @@ impl SearchCall<'_> {
         Ok(Vec::new())
     }
 
-    fn entry(&self, entry: &CatalogEntry, details: ObjectDetails) -> api::CatalogEntry {
+    fn entry(&self, entry: &CatalogEntry, details: ListedDetails) -> api::CatalogEntry {
         let is_object = !entry.delete_marker;
         let has_versions = self.request.query.versions;
         let content_type = details.headers.as_ref().map(|headers| {

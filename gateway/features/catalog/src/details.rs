@@ -1,11 +1,10 @@
 //! Adds to listed objects the headers and the tags that the caller may read.
 
-use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::limits::CATALOG_DESCRIBED_MAX;
-use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::{ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId};
+use cairn_s3::api::ListedDetails;
 use cairn_service::access::Facet;
 use cairn_service::objects::{Version, to_row_version};
 use cairn_service::{BucketAccess, attributes};
@@ -27,19 +26,6 @@ pub struct ListedName<'a> {
     pub is_current: bool,
 }
 
-/// What a caller may read about an object, beyond a listing.
-#[derive(Clone, Debug, Default)]
-pub struct ObjectDetails {
-    /// The stored headers, without the tags and the lock.
-    pub headers: Option<ObjectHeaders>,
-    /// How the object is encrypted.
-    pub encryption: Option<ShownEncryption>,
-    /// The SHA-256 of the bytes, or nothing.
-    pub sha256: Bytes,
-    /// The tags.
-    pub tags: Option<ObjectTags>,
-}
-
 impl Catalog {
     /// Returns the details of each object of a listing that `access` has allowed.
     ///
@@ -51,7 +37,7 @@ impl Catalog {
         access: &BucketAccess,
         names: &[ListedName<'_>],
         as_of: Option<Timestamp>,
-    ) -> Result<Vec<ObjectDetails>, S3Error> {
+    ) -> Result<Vec<ListedDetails>, S3Error> {
         let path = &self.service.path;
         let mut all = Vec::new();
         let permissions = ObjectPermissions::new(&self.service, access);
@@ -64,7 +50,7 @@ impl Catalog {
             };
             let answer = path.metadata.describe(query).await?;
             for (name, described) in names.iter().zip(answer.objects) {
-                let mut details = ObjectDetails::default();
+                let mut details = ListedDetails::default();
                 if let Some(object) = &described.object
                     && let Some(row) = &object.attributes
                     && row.etag == name.etag

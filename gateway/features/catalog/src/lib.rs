@@ -26,7 +26,7 @@ use std::time::Duration;
 use cairn_model::limits;
 use cairn_service::Service;
 
-pub use details::{ListedName, ObjectDetails};
+pub use details::ListedName;
 pub use request::SearchRequest;
 
 use crate::paused::PausedSearches;

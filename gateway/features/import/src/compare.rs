@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_data::window::Task;
-use cairn_identity::{OperatorAction, Origin};
+use cairn_identity::OperatorAction;
 use cairn_job_runner::{
     Effect, Failure, Kind, ObjectChange, Prepared, Repetition, SharedWork, Step, Submission, Tally,
     Work,
@@ -39,7 +39,7 @@ use self::matching::{Finding, Matched, match_versions};
 use super::handover::Handovers;
 use super::history::{Held, is_alike};
 use super::omissions::{BucketOmissions, FailedObjects, Pass};
-use super::record::{ImportRecord, SourceId};
+use super::record::ImportRecord;
 use super::step::load_of;
 use super::{Import, MINIO_VOLUME, Specification, TRIES, may_pass};
 
@@ -125,7 +125,7 @@ fn take_known(there: &mut Keys<StoredVersion>, here: &mut Keys<Held>) -> Vec<Key
 }
 
 /// What the tasks of one step share.
-struct CompareStep {
+struct Comparison {
     purpose: Purpose,
     work: Arc<SharedWork>,
     specification: Specification,
@@ -139,27 +139,6 @@ struct CompareStep {
     /// The error with which the job ends if it finds an object to delete.
     refusal: Option<S3Error>,
     handovers: Handovers,
-}
-
-/// A step of the job.
-struct Comparison<'a> {
-    purpose: Purpose,
-    is_dry_run: bool,
-    service: &'a Service,
-    origin: &'a Origin,
-    store: &'a Store,
-    /// The bucket in the other store.
-    from: &'a str,
-    to: &'a BucketName,
-    entry: Entry,
-    access: BucketAccess,
-    prefix: &'a str,
-    now: Timestamp,
-    retention_clock: RetentionClock,
-    has_other_sources: bool,
-    refusal: Option<&'a S3Error>,
-    source_id: SourceId,
-    handovers: &'a Handovers,
 }
 
 /// What the comparison of a key has found.
@@ -190,13 +169,23 @@ impl Compare {
     }
 }
 
-impl Comparison<'_> {
+impl Comparison {
+    fn service(&self) -> &Service {
+        self.work.work().service
+    }
+
+    fn source_bucket(&self) -> &str {
+        &self.specification.bucket
+    }
+
     /// Reads the next keys of the other store.
     async fn there(&self, cursor: &Cursor) -> Result<Keys<StoredVersion>, S3Error> {
         if cursor.has_versions {
-            let listed = self
-                .store
-                .list_versions(self.from, self.prefix, &cursor.after);
+            let listed = self.store.list_versions(
+                self.source_bucket(),
+                &self.specification.prefix,
+                &cursor.after,
+            );
             let listed = listed.await?;
             let first = |versions: &Vec<StoredVersion>| versions.first().map(|one| one.key.clone());
             let keys = listed.keys.into_iter();
@@ -208,12 +197,12 @@ impl Comparison<'_> {
             });
         }
         let list = Listing {
-            prefix: self.prefix,
+            prefix: &self.specification.prefix,
             delimiter: None,
             after: &cursor.after,
             limit: LIST_KEYS_MAX,
         };
-        let page = self.store.list(self.from, list, false).await?;
+        let page = self.store.list(self.source_bucket(), list, false).await?;
         let objects = page.versions.into_iter();
         Ok(Keys {
             keys: objects.map(|one| (one.key.clone(), vec![one])).collect(),
@@ -230,7 +219,10 @@ impl Comparison<'_> {
         if !has_versions {
             return Ok(Vec::new());
         }
-        let listed = self.store.list_versions(self.from, key, "").await?;
+        let listed = self
+            .store
+            .list_versions(self.source_bucket(), key, "")
+            .await?;
         let is_own = |versions: &Vec<StoredVersion>| {
             let first = versions.first();
             first.is_some_and(|version| version.key == key)
@@ -288,7 +280,7 @@ impl Comparison<'_> {
             .await
         {
             Ok(()) => {}
-            Err(error) if may_pass(&error) || self.refusal == Some(&error) => {
+            Err(error) if may_pass(&error) || self.refusal.as_ref() == Some(&error) => {
                 compared.trouble = Some(error)
             }
             Err(error) => compared
@@ -331,9 +323,9 @@ impl Comparison<'_> {
             return None;
         }
         let (object, newest) = (key.there.last()?, key.here.last()?);
-        let conflict = self
-            .handovers
-            .conflict(&self.source_id, &[object], &key.here);
+        let conflict =
+            self.handovers
+                .conflict(&self.specification.source_id(), &[object], &key.here);
         let conflict = conflict.filter(|_| !is_alike(object, newest))?;
         Some(self.failure(&key.key, None, conflict))
     }
@@ -353,30 +345,6 @@ impl Comparison<'_> {
             }
         }
     }
-}
-
-impl CompareStep {
-    fn comparison(&self) -> Comparison<'_> {
-        let work = self.work.work();
-        Comparison {
-            purpose: self.purpose,
-            is_dry_run: work.dry_run.is_some(),
-            service: work.service,
-            origin: work.origin,
-            store: &self.store,
-            from: &self.specification.bucket,
-            to: &self.to,
-            entry: self.entry,
-            access: self.access.clone(),
-            prefix: &self.specification.prefix,
-            now: self.now,
-            retention_clock: self.retention_clock,
-            has_other_sources: self.has_other_sources,
-            refusal: self.refusal.as_ref(),
-            source_id: self.specification.source_id(),
-            handovers: &self.handovers,
-        }
-    }
 
     /// Compares the settings, and lists all differences. `failed` counts those of objects.
     async fn finish(
@@ -391,7 +359,7 @@ impl CompareStep {
             specification: &self.specification,
             job: work.name,
         };
-        let gaps = self.comparison().settings(targets, &mut tally).await?;
+        let gaps = self.settings(targets, &mut tally).await?;
         let objects = omissions.of_objects(Pass::Compared, &cursor.failed, failed);
         tally.failures = omissions.record(Pass::Compared, objects, gaps).await?;
         Ok(tally)
@@ -402,7 +370,7 @@ impl CompareStep {
         let task = |key: &Key| {
             let (step, key) = (Arc::clone(self), key.clone());
             Task::new(load_of(&key.there), async move {
-                let compared = step.comparison().key(&key, has_versions).await;
+                let compared = step.key(&key, has_versions).await;
                 let work = step.work.work();
                 work.note_finished(&compared.tally, Repetition::CountsAgain);
                 compared
@@ -421,15 +389,15 @@ impl CompareStep {
         cursor: &mut Cursor,
         tally: &mut Tally,
     ) -> Result<bool, S3Error> {
-        let (work, comparison) = (self.work.work(), self.comparison());
+        let work = self.work.work();
         let (mut there, mut here) = (Keys::unread(), Keys::unread());
         let mut gives_up = false;
         loop {
             if !there.is_read() {
-                there = comparison.there(cursor).await?;
+                there = self.there(cursor).await?;
             }
             if !here.is_read() {
-                here = comparison.here(&cursor.after).await?;
+                here = self.here(&cursor.after).await?;
             }
             let known = take_known(&mut there, &mut here);
             if known.is_empty() && there.is_end && here.is_end {
@@ -446,12 +414,12 @@ impl CompareStep {
                     {
                         // What fails again and again counts as a difference, unless the whole store is away.
                         gives_up = work.troubles >= TRIES;
-                        if !gives_up || self.store.check(comparison.from).await.is_err() {
+                        if !gives_up || self.store.check(self.source_bucket()).await.is_err() {
                             return Err(error.clone());
                         }
                     }
                     let trouble = compared.trouble;
-                    let failure = trouble.map(|error| comparison.failure(&key.key, None, error));
+                    let failure = trouble.map(|error| self.failure(&key.key, None, error));
                     tally.objects += compared.tally.objects;
                     tally.bytes += compared.tally.bytes;
                     tally.skipped += compared.tally.skipped;
@@ -542,7 +510,7 @@ impl Kind for Compare {
             Purpose::Compare => None,
             Purpose::Delete => withdrawn::refusal(&record, &specification, &store).await?,
         };
-        let step = Arc::new(CompareStep {
+        let step = Arc::new(Comparison {
             retention_clock: work.service.retention_clock(access.bucket()).await?,
             refusal,
             has_other_sources: record.has_other_sources(&specification.source_id()),
@@ -556,12 +524,11 @@ impl Kind for Compare {
             access,
             now: self.import.now(),
         });
-        let comparison = step.comparison();
         let mut cursor = match work.cursor::<Cursor>()? {
             Some(cursor) => cursor,
             None => Cursor {
                 after: String::new(),
-                has_versions: comparison.source().has_versions().await?,
+                has_versions: step.source().has_versions().await?,
                 failed: FailedObjects::default(),
             },
         };

@@ -16,7 +16,7 @@ use cairn_wire::metadata as wire;
 use http::HeaderMap;
 
 use super::missing::Missing;
-use super::object::{Left, Moved, Transfer};
+use super::object::{Left, Moved, Transfer, tags_of};
 use super::step::ImportStep;
 use super::{may_pass, plan};
 
@@ -231,7 +231,7 @@ impl Transfer<'_> {
         if count == 0 && here.is_empty() {
             Ok(ObjectTags::default())
         } else {
-            match self.tags(version).await {
+            match tags_of(self.store, self.from, version).await {
                 Err(error) if error.code() == Code::AccessDenied => Ok(here.clone()),
                 tags => tags,
             }

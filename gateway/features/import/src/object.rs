@@ -598,7 +598,7 @@ impl Transfer<'_> {
         }
         let tags = plan::number(answer, "x-amz-tagging-count");
         if tags.is_some_and(|tags| tags > 0) {
-            headers.tags = self.tags(next.version).await?;
+            headers.tags = tags_of(self.store, self.from, next.version).await?;
         }
         Ok(headers)
     }
@@ -617,18 +617,6 @@ impl Transfer<'_> {
         Ok(requested)
     }
 
-    pub(super) async fn tags(&self, version: &StoredVersion) -> Result<ObjectTags, S3Error> {
-        let id = version.version_id.as_deref().map(|id| ("versionId", id));
-        let query: Vec<(&str, &str)> = [("tagging", "")].into_iter().chain(id).collect();
-        let document = self.store.document(Ask {
-            bucket: self.from,
-            key: Some(&version.key),
-            query: &query,
-            ..Ask::default()
-        });
-        object_tagging::parse(&document.await.map_err(of_version)?)
-    }
-
     /// Returns the body of an answer for the object service. The ETag of an import is always an MD5.
     pub(super) fn body(
         &self,
@@ -639,6 +627,23 @@ impl Transfer<'_> {
         let hashing = &self.service.path.hashing;
         ObjectBody::new(incoming, upload, hashing)
     }
+}
+
+/// Reads the tags of a version in the other store.
+pub(super) async fn tags_of(
+    store: &Store,
+    bucket: &str,
+    version: &StoredVersion,
+) -> Result<ObjectTags, S3Error> {
+    let id = version.version_id.as_deref().map(|id| ("versionId", id));
+    let query: Vec<(&str, &str)> = [("tagging", "")].into_iter().chain(id).collect();
+    let document = store.document(Ask {
+        bucket,
+        key: Some(&version.key),
+        query: &query,
+        ..Ask::default()
+    });
+    object_tagging::parse(&document.await.map_err(of_version)?)
 }
 
 #[cfg(test)]

@@ -29,30 +29,20 @@ pub struct OverHttp {
     pub allows_private: bool,
 }
 
-struct Address {
-    is_secure: bool,
-    host: String,
-    port: u16,
-    path: String,
-}
-
-fn address(url: &str) -> Result<Address, String> {
+/// Returns the server and the path of a URL.
+fn address(url: &str) -> Result<(HttpServer, String), String> {
     let uri: Uri = url.parse().map_err(|_| "its URL is not valid")?;
-    let (is_secure, port) = match uri.scheme_str() {
-        Some("http") => (false, 80),
-        Some("https") => (true, 443),
+    let (tls, port) = match uri.scheme_str() {
+        Some("http") => (None, 80),
+        Some("https") => (Some(TrustedCertificates::Public), 443),
         _ => return Err("its URL begins with http:// or https://".to_owned()),
     };
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     if host.is_empty() || url.contains(['@', '?', '#']) {
         return Err("its URL has a host, and neither credentials nor a query".to_owned());
     }
-    Ok(Address {
-        is_secure,
-        host: host.to_owned(),
-        port: uri.port_u16().unwrap_or(port),
-        path: uri.path().to_owned(),
-    })
+    let (host, port) = (host.to_owned(), uri.port_u16().unwrap_or(port));
+    Ok((HttpServer { host, port, tls }, uri.path().to_owned()))
 }
 
 /// Checks the URL of a witness.
@@ -66,16 +56,10 @@ pub fn check_url(url: &str) -> Result<(), String> {
 #[boxed]
 impl WitnessNetwork for OverHttp {
     async fn call(&self, url: &str, body: Option<String>) -> Result<(u16, String), String> {
-        let Address {
-            is_secure,
-            host,
-            port,
-            path,
-        } = address(url)?;
+        let (server, path) = address(url)?;
         let allows_private = self.allows_private;
         let may_reach = move |address| outbound::may_reach(address, allows_private);
-        let tls = is_secure.then_some(TrustedCertificates::Public);
-        let client = HttpClient::new(HttpServer { host, port, tls }, may_reach);
+        let client = HttpClient::new(server, may_reach);
         let request = Request::builder()
             .method(body.as_ref().map_or(Method::GET, |_| Method::POST))
             .uri(path)

@@ -64,12 +64,6 @@ impl TargetInfo {
     }
 }
 
-/// A target that is being added.
-struct NewTarget {
-    info: TargetInfo,
-    secret_key: String,
-}
-
 /// Why a target or a mark was not changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TargetError {
@@ -103,60 +97,45 @@ fn check_name(name: &str) -> Result<(), TargetError> {
     }
 }
 
-impl NewTarget {
-    fn new(name: String, request: NewReplicationTarget) -> Self {
-        Self {
-            info: TargetInfo {
-                name,
-                url: request.url.trim().to_owned(),
-                region: request.region.unwrap_or_else(usual_region),
-                access_key: request.access_key,
-                thumbprints: request.thumbprints,
-                bandwidth: request.bandwidth,
-                omit_tags: request.omit_tags,
-                shared: request.shared,
-                accounts: request.accounts,
-                destinations: 0,
-            },
-            secret_key: request.secret_key,
-        }
+/// Checks a target that is being added, and returns its stored form.
+fn check_target(name: String, request: &NewReplicationTarget) -> Result<TargetInfo, TargetError> {
+    let invalid = |message: String| Err(TargetError::Invalid(message));
+    check_name(&name)?;
+    let least = limits::SECRET_KEY_LEN_MIN;
+    let most = limits::SECRET_KEY_LEN_MAX;
+    if !(least..=most).contains(&request.secret_key.len()) {
+        return invalid(format!(
+            "the secret key of a target has {least} to {most} bytes"
+        ));
     }
-
-    fn check(&mut self) -> Result<(), TargetError> {
-        let invalid = |message: String| Err(TargetError::Invalid(message));
-        check_name(&self.info.name)?;
-        let least = limits::SECRET_KEY_LEN_MIN;
-        let most = limits::SECRET_KEY_LEN_MAX;
-        if !(least..=most).contains(&self.secret_key.len()) {
+    let region = request.region.clone().unwrap_or_else(usual_region);
+    for (what, text) in [("access key", &request.access_key), ("region", &region)] {
+        if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             return invalid(format!(
-                "the secret key of a target has {least} to {most} bytes"
+                "the {what} of a target consists of ASCII without blanks"
             ));
         }
-        for (what, text) in [
-            ("access key", &self.info.access_key),
-            ("region", &self.info.region),
-        ] {
-            if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-                return invalid(format!(
-                    "the {what} of a target consists of ASCII without blanks"
-                ));
-            }
-        }
-        if self
-            .info
-            .bandwidth
-            .is_some_and(|limit| limit < BANDWIDTH_MIN)
-        {
-            return invalid(format!(
-                "a bandwidth limit is at least {BANDWIDTH_MIN} bytes per second"
-            ));
-        }
-        for text in &mut self.info.thumbprints {
-            *text = thumbprint(text)
-                .map_err(|error| TargetError::Invalid(error.message().to_owned()))?;
-        }
-        Ok(())
     }
+    if request.bandwidth.is_some_and(|limit| limit < BANDWIDTH_MIN) {
+        return invalid(format!(
+            "a bandwidth limit is at least {BANDWIDTH_MIN} bytes per second"
+        ));
+    }
+    let thumbprints = request.thumbprints.iter().map(|text| {
+        thumbprint(text).map_err(|error| TargetError::Invalid(error.message().to_owned()))
+    });
+    Ok(TargetInfo {
+        name,
+        url: request.url.trim().to_owned(),
+        region,
+        access_key: request.access_key.clone(),
+        thumbprints: thumbprints.collect::<Result<_, _>>()?,
+        bandwidth: request.bandwidth,
+        omit_tags: request.omit_tags,
+        shared: request.shared,
+        accounts: request.accounts.clone(),
+        destinations: 0,
+    })
 }
 
 fn info(row: &wire::Target) -> Result<TargetInfo, S3Error> {
@@ -269,10 +248,9 @@ impl Replicator {
         name: String,
         request: NewReplicationTarget,
     ) -> Result<ReplicationTarget, TargetError> {
-        let mut new = NewTarget::new(name, request);
-        new.check()?;
+        let new = check_target(name, &request)?;
         self.require_released().await?;
-        let line = self.connect(&new.info, SecretKey::new(new.secret_key.as_str()));
+        let line = self.connect(&new, SecretKey::new(request.secret_key.as_str()));
         let line = line.map_err(|_| {
             TargetError::Invalid(
                 "this is not the URL of a store, such as https://s3.example:9000".to_owned(),
@@ -295,16 +273,16 @@ impl Replicator {
         let sealed = self
             .service
             .identities
-            .seal_foreign(&new.info.access_key, &new.secret_key);
+            .seal_foreign(&new.access_key, &request.secret_key);
         let target = wire::Target {
-            name: new.info.name.clone(),
-            document: serde_json::to_vec(&new.info).unwrap_or_default().into(),
+            name: new.name.clone(),
+            document: serde_json::to_vec(&new).unwrap_or_default().into(),
             sealed_secret: sealed.await?,
             destinations: 0,
         };
         self.change_target(target).await?;
         self.news.send_replace(());
-        let (_, stored) = self.line_to(&new.info.name).await?;
+        let (_, stored) = self.line_to(&new.name).await?;
         Ok(stored.report())
     }
 

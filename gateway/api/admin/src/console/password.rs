@@ -4,13 +4,14 @@ use axum::body::Body;
 use cairn_identity::sts::PERSON_DURATION_MAX;
 use cairn_requests::Client;
 use cairn_requests::json::JsonError;
-use cairn_s3::sigv4::{Credentials, SecretKey};
+use cairn_s3::sigv4::Credentials;
 use cairn_s3::{Code, S3Error, uri, xml};
 use http::header::{CONTENT_TYPE, HOST};
 use http::{Request, StatusCode};
 use serde::Deserialize;
 
 use super::forward;
+use super::sign_in::AssumedResult;
 use super::visit::Visit;
 use crate::OwnGateway;
 use crate::own_gateway::SELF;
@@ -26,21 +27,7 @@ pub(super) struct Login {
 #[derive(Deserialize)]
 struct Assumed {
     #[serde(rename = "AssumeRoleWithLDAPIdentityResult")]
-    result: Session,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Session {
-    credentials: Issued,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Issued {
-    access_key_id: String,
-    secret_access_key: String,
-    session_token: String,
+    result: AssumedResult,
 }
 
 #[derive(Deserialize)]
@@ -86,11 +73,5 @@ pub(super) async fn credentials(
         return Err(JsonError::new(status, "SignInRefused", message));
     }
     let assumed = xml::read::document::<Assumed>(&text, "AssumeRoleWithLDAPIdentityResponse");
-    let issued = assumed.map_err(|_| internal())?.result.credentials;
-    Ok(Credentials {
-        access_key: issued.access_key_id,
-        secret: SecretKey::new(issued.secret_access_key),
-        session_token: Some(issued.session_token),
-        region: gateway.state.service.region.clone(),
-    })
+    Ok(assumed.map_err(|_| internal())?.result.credentials(gateway))
 }

@@ -31,7 +31,7 @@ use cairn_identity::iam::documents::ProviderDocument;
 use cairn_identity::sts::{ConfirmedToken, ConsoleSession, PERSON_DURATION_MAX, Renewal, StsError};
 use cairn_remote::identity_providers::Discovery;
 use cairn_remote::identity_providers::fetch::{FetchError, Form};
-use cairn_s3::sigv4::{Credentials, SecretKey};
+use cairn_s3::sigv4::Credentials;
 use cairn_s3::{Query, Timestamp, uri, xml};
 use cairn_world::Entropy;
 use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderValue};
@@ -39,6 +39,7 @@ use http::{Request, Response, StatusCode, Uri};
 use serde::Deserialize;
 
 use super::settings::ProviderSettings;
+use super::sign_in::AssumedResult;
 use super::visit::{Cookie, Visit};
 use super::{Console, forward, redirect, sign_in};
 use crate::OwnGateway;
@@ -134,23 +135,9 @@ struct Claims {
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
 struct Assumed {
-    assume_role_with_web_identity_result: AssumedResult,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct AssumedResult {
-    credentials: Issued,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Issued {
-    access_key_id: String,
-    secret_access_key: String,
-    session_token: String,
+    #[serde(rename = "AssumeRoleWithWebIdentityResult")]
+    result: AssumedResult,
 }
 
 /// What the console remembers in a cookie while the user is at the provider. Only the browser of the user has it, and
@@ -591,14 +578,8 @@ async fn assume(
         return Err(refusal(provider, &String::from_utf8_lossy(&text)));
     }
     let assumed = xml::read::document::<Assumed>(&text, "AssumeRoleWithWebIdentityResponse");
-    let issued = assumed.map_err(|error| error.to_string())?;
-    let issued = issued.assume_role_with_web_identity_result.credentials;
-    Ok(Credentials {
-        access_key: issued.access_key_id,
-        secret: SecretKey::new(issued.secret_access_key),
-        session_token: Some(issued.session_token),
-        region: gateway.state.service.region.clone(),
-    })
+    let assumed = assumed.map_err(|error| error.to_string())?;
+    Ok(assumed.result.credentials(gateway))
 }
 
 /// Says why STS has refused the token, first for the user and then for an administrator.

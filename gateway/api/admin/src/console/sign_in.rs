@@ -31,6 +31,32 @@ struct Keys {
     session_token: String,
 }
 
+/// The temporary credentials in a response of STS.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct AssumedResult {
+    credentials: Issued,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Issued {
+    access_key_id: String,
+    secret_access_key: String,
+    session_token: String,
+}
+
+impl AssumedResult {
+    pub(super) fn credentials(self, gateway: &OwnGateway) -> Credentials {
+        Credentials {
+            access_key: self.credentials.access_key_id,
+            secret: SecretKey::new(self.credentials.secret_access_key),
+            session_token: Some(self.credentials.session_token),
+            region: gateway.state.service.region.clone(),
+        }
+    }
+}
+
 /// `GET /session`, which also renews the session and its temporary credentials
 pub(super) async fn show(
     console: &Console,

@@ -1,5 +1,6 @@
 //! The headers and the tags that MinIO adds to a listing for `metadata=true`. `mc find` filters by them.
 
+use bytes::Bytes;
 use cairn_objects::ObjectTags;
 use cairn_objects::encryption::ShownEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
@@ -10,12 +11,14 @@ use crate::object_headers::{self, DEFAULT_CONTENT_TYPE, tags};
 use crate::xml::write::{Writer, is_representable};
 
 /// What a listing adds to an object.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListedDetails {
     /// The stored headers, if the caller may read them.
     pub headers: Option<ObjectHeaders>,
     /// How the object is encrypted. It is shown with the headers.
     pub encryption: Option<ShownEncryption>,
+    /// The SHA-256 of the bytes, or nothing. Only searches show it.
+    pub sha256: Bytes,
     /// The tags, if the caller may read them.
     pub tags: Option<ObjectTags>,
 }

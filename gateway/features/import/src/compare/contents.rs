@@ -5,8 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_data::read_body::ReadBody;
 use cairn_remote::body::Incoming;
-use cairn_remote::s3::{AnswerBody, Ask, Piece, of_version};
-use cairn_s3::api::object_tagging;
+use cairn_remote::s3::{AnswerBody, Piece};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::head::FromHead as _;
 use cairn_s3::object_headers::ObjectHeaders;
@@ -14,10 +13,10 @@ use cairn_s3::{Code, ObjectKey, ObjectTags, S3Error, Timestamp};
 use cairn_service::access::BucketRequest;
 use cairn_service::objects::{FoundFor, ReadObject, Version};
 use futures_util::StreamExt as _;
-use http::HeaderMap;
 
 use super::Comparison;
 use crate::history::Held;
+use crate::object::tags_of;
 use crate::plan;
 
 /// The storage class of objects without one.
@@ -25,7 +24,7 @@ const USUAL_CLASS: &str = "STANDARD";
 /// How another store says that an object is encrypted.
 const ENCRYPTION: &str = "x-amz-server-side-encryption";
 
-impl Comparison<'_> {
+impl Comparison {
     /// Returns what is different about a version that both stores have.
     pub(super) async fn contents(
         &self,
@@ -33,7 +32,9 @@ impl Comparison<'_> {
         there: &StoredVersion,
         here: &Held,
     ) -> Result<Option<S3Error>, S3Error> {
-        let answer = self.store.object(self.from, there, &Piece::Whole, false);
+        let answer = self
+            .store
+            .object(self.source_bucket(), there, &Piece::Whole, false);
         let answer = answer.await?;
         if plan::replaced(there, answer.headers()).is_some() {
             return Ok(Some(since(there)));
@@ -43,23 +44,26 @@ impl Comparison<'_> {
         }
         let request = BucketRequest {
             entry: self.entry,
-            ..BucketRequest::new(self.origin, self.to)
+            ..BucketRequest::new(self.work.work().origin, &self.to)
         };
-        let found = self
-            .service
-            .find_object(&request, key, Version::Id(here.id), FoundFor::Bytes);
+        let found =
+            self.service()
+                .find_object(&request, key, Version::Id(here.id), FoundFor::Bytes);
         let (access, found) = found.await?;
         let read = self
-            .service
+            .service()
             .get_object(&access, key, found, ReadObject::default());
         let (info, body) = read.await?;
         let mut stored = ObjectHeaders::from_head(&plan::request(answer.headers(), 0)?)?;
-        stored.tags = self.tags(there, answer.headers()).await?;
+        stored.tags = match plan::number(answer.headers(), "x-amz-tagging-count") {
+            None | Some(0) => ObjectTags::default(),
+            Some(_) => tags_of(&self.store, self.source_bucket(), there).await?,
+        };
         let mut different = differences(&stored, &info.headers, self.now);
         if answer.headers().contains_key(ENCRYPTION) && info.encryption.is_none() {
             different.push("encryption");
         }
-        let frames = Incoming::new(answer.into_body(), Arc::clone(&self.service.clock));
+        let frames = Incoming::new(answer.into_body(), Arc::clone(&self.service().clock));
         if let Some(at) = first_difference(frames, body).await? {
             let message = format!("The bytes differ from the one at {at} on.");
             return Ok(Some(S3Error::because(Code::BadDigest, message)));
@@ -74,7 +78,9 @@ impl Comparison<'_> {
         if there.is_delete_marker {
             return Ok(since(there));
         }
-        let described = self.store.object(self.from, there, &Piece::Whole, true);
+        let described = self
+            .store
+            .object(self.source_bucket(), there, &Piece::Whole, true);
         match described.await {
             Err(error) if error.code() == Code::InvalidRequest => {
                 let message = "It is not here. The other store refuses to describe it, possibly for lack of a key that only clients have (SSE-C).";
@@ -83,25 +89,6 @@ impl Comparison<'_> {
             Err(error) if error.status() >= 500 => Err(error),
             _ => Ok(since(there)),
         }
-    }
-
-    async fn tags(
-        &self,
-        version: &StoredVersion,
-        headers: &HeaderMap,
-    ) -> Result<ObjectTags, S3Error> {
-        if plan::number(headers, "x-amz-tagging-count").is_none_or(|count| count == 0) {
-            return Ok(ObjectTags::default());
-        }
-        let id = version.version_id.as_deref().map(|id| ("versionId", id));
-        let query: Vec<(&str, &str)> = [("tagging", "")].into_iter().chain(id).collect();
-        let document = self.store.document(Ask {
-            bucket: self.from,
-            key: Some(&version.key),
-            query: &query,
-            ..Ask::default()
-        });
-        object_tagging::parse(&document.await.map_err(of_version)?)
     }
 }
 
@@ -201,7 +188,7 @@ fn unreadable(error: &cairn_data::read_body::Aborted) -> S3Error {
 
 #[cfg(test)]
 mod tests {
-    use http::HeaderName;
+    use http::{HeaderMap, HeaderName};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use cairn_service::listings::ListObjects;
 use super::{Comparison, Keys};
 use crate::history::Held;
 
-impl Comparison<'_> {
+impl Comparison {
     /// Reads the next keys with all of their versions.
     pub(super) async fn here(&self, after: &str) -> Result<Keys<Held>, S3Error> {
         let mut found = Keys::unread();
@@ -16,7 +16,7 @@ impl Comparison<'_> {
         let mut count = 0;
         loop {
             let list = ListObjects {
-                prefix: self.prefix,
+                prefix: &self.specification.prefix,
                 delimiter: None,
                 after: &after,
                 limit: LIST_KEYS_MAX,
@@ -24,7 +24,7 @@ impl Comparison<'_> {
                 sent: ListParameters::All,
             };
             let page = self
-                .service
+                .service()
                 .list_object_versions(&self.access, list, version.as_deref());
             let page = page.await?;
             for listed in page.versions.decode()? {

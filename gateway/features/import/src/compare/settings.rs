@@ -20,11 +20,11 @@ enum Agreement {
     OnlyHere,
 }
 
-impl Comparison<'_> {
+impl Comparison {
     pub(super) fn source(&self) -> SourceBucket<'_> {
         SourceBucket {
-            store: self.store,
-            name: self.from,
+            store: &self.store,
+            name: self.source_bucket(),
         }
     }
 
@@ -35,15 +35,15 @@ impl Comparison<'_> {
         tally: &mut Tally,
     ) -> Result<Vec<SettingGap>, S3Error> {
         // With a prefix, only some objects are wanted.
-        if !self.prefix.is_empty() {
+        if !self.specification.prefix.is_empty() {
             return Ok(Vec::new());
         }
-        let record = ImportRecord::read(self.service, self.access.bucket()).await?;
+        let record = ImportRecord::read(self.service(), self.access.bucket()).await?;
         let mut gaps = self.source().other_gaps(&self.access).await?;
         for kind in SettingKind::all() {
             let agreement = match self
                 .source()
-                .setting(self.service, targets, kind, self.to)
+                .setting(self.service(), targets, kind, &self.to)
                 .await
             {
                 Ok(there) => {
@@ -79,7 +79,7 @@ impl Comparison<'_> {
             ));
         }
         if let Some(local) = self.store.local()
-            && let Err(error) = local.check_complete(self.from).await
+            && let Err(error) = local.check_complete(self.source_bucket()).await
         {
             gaps.push(SettingGap::new(OmissionKind::Objects, "objects", error));
         }
@@ -100,7 +100,7 @@ impl Comparison<'_> {
         }
         let removal = removal(kind, self.to.as_str());
         Ok(
-            match (kind.here(self.service, &self.access).await?, there) {
+            match (kind.here(self.service(), &self.access).await?, there) {
                 (None, None) => Agreement::Same,
                 (Some(here), Some(there)) if is_same(&here, &there) => Agreement::Same,
                 (Some(here), None) if record.has_copied(kind, &here) => {

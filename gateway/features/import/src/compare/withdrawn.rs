@@ -92,7 +92,7 @@ async fn lists_nothing(store: &Store, bucket: &str, prefix: &str) -> Result<bool
     Ok(!page.is_truncated && page.versions.is_empty())
 }
 
-impl Comparison<'_> {
+impl Comparison {
     /// Reports or deletes the withdrawn versions of a key. `there` is what the source lists.
     pub(super) async fn withdrawn(
         &self,
@@ -109,7 +109,7 @@ impl Comparison<'_> {
         for own in unlisted(there, &key.here, has_versions) {
             let name = ObjectKey::parse(key.key.clone())?;
             if let Some(version) = self
-                .service
+                .service()
                 .imported_version(&self.access.for_store(), &name, own.id)
                 .await?
             {
@@ -177,7 +177,7 @@ impl Comparison<'_> {
     async fn exists_there(&self, key: &str) -> Result<bool, S3Error> {
         let head = Ask {
             is_head: true,
-            bucket: self.from,
+            bucket: self.source_bucket(),
             key: Some(key),
             ..Ask::default()
         };
@@ -194,10 +194,10 @@ impl Comparison<'_> {
         own: &Held,
         version_id: Option<&str>,
     ) -> Result<Effect, S3Error> {
-        if let Some(refusal) = self.refusal {
+        if let Some(refusal) = &self.refusal {
             return Err(refusal.clone());
         }
-        if self.is_dry_run {
+        if self.work.work().dry_run.is_some() {
             return Ok(Effect::Deleted);
         }
         let delete = DeleteObject {
@@ -210,7 +210,7 @@ impl Comparison<'_> {
             },
             bypass_governance: false,
         };
-        match self.service.delete_object(&self.access, delete).await {
+        match self.service().delete_object(&self.access, delete).await {
             Ok(_) => Ok(Effect::Deleted),
             Err(error) if matches!(error.code(), Code::PreconditionFailed | Code::NoSuchKey) => {
                 Ok(Effect::Kept("A client has changed the object meanwhile."))
