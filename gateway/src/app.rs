@@ -23,6 +23,8 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::routing::{any, get};
 use cairn_admin::{json_api, minio_admin};
+use cairn_api::route::Route as _;
+use cairn_api::routes;
 use cairn_data::origin::{self, Cause};
 use cairn_model::RowVersion;
 use cairn_rpc::trace;
@@ -85,9 +87,9 @@ pub(crate) fn router(inner: Arc<AppState>, checks: Arc<HealthChecks>) -> Router 
         .route("/metrics", get(health::metrics))
         .route("/minio/v2/metrics/cluster", get(health::metrics))
         .merge(json_api::router(Arc::clone(&inner.admin)))
-        .route("/v1/changes", get(changes::read))
-        .route("/v1/stream", get(changes::stream))
-        .route(cairn_remote::site_tunnels::PATH, get(site_tunnel::open))
+        .route(routes::Changes::DECLARATION.path, get(changes::read))
+        .route(routes::Stream::DECLARATION.path, get(changes::stream))
+        .route(routes::SiteTunnel::DECLARATION.path, get(site_tunnel::open))
         .route("/cas/{*rest}", any(cas::answer))
         .fallback(pipeline::respond)
         .with_state(inner)

@@ -22,9 +22,9 @@ use std::time::Duration;
 use cairn_admin::history::{History, Totals};
 use cairn_api::usage::Usage;
 use cairn_model::NodeId;
+use cairn_model::quota::QuotaHolder;
 use cairn_s3::Timestamp;
 use cairn_service::cluster::ClusterInfo;
-use cairn_service::usage::Holders;
 use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry, catalog};
 use cairn_world::{read_lock, write_lock};
 
@@ -171,7 +171,7 @@ impl Metrics {
     }
 
     /// Replaces the metrics of what buckets or accounts contain.
-    pub(crate) fn show_usage(&self, holders: Holders, usages: &[Usage]) {
+    pub(crate) fn show_usage(&self, holders: QuotaHolder, usages: &[Usage]) {
         usage::show(&self.registry, holders, usages);
     }
 

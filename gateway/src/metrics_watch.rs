@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use cairn_model::NodeId;
+use cairn_model::quota::QuotaHolder;
 use cairn_s3::Timestamp;
-use cairn_service::usage::Holders;
 use cairn_wire::metadata as wire;
 use cairn_world::StepOutcome;
 
@@ -91,7 +91,7 @@ pub(crate) async fn watch_usage(inner: &AppState) {
     clock.sleep(tuning::STATUS_EVERY).await;
     loop {
         let mut outcome = StepOutcome::Idle;
-        for holders in [Holders::Buckets, Holders::Accounts] {
+        for holders in [QuotaHolder::Bucket, QuotaHolder::Account] {
             match service.largest(holders, tuning::USAGE_SERIES).await {
                 Ok(usages) => metrics.show_usage(holders, &usages),
                 Err(error) => {

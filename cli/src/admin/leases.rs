@@ -2,10 +2,11 @@
 
 use cairn_api::routes;
 use cairn_api::usage::EndedLeases;
+use cairn_model::quota::QuotaHolder;
 use serde_json::json;
 
 use super::Client;
-use super::usage::{QuotaHolder, for_all};
+use super::usage::for_all;
 use crate::args::{LeaseCommand, SizeArgs};
 use crate::{Fatal, console};
 

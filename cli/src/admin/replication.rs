@@ -60,15 +60,6 @@ fn ask(
     waiting: WaitArgs,
 ) -> Result<(), Fatal> {
     let waits = waiting.waits(Waiting::NoWait);
-    if waits
-        && rules(client, bucket)?
-            .rules
-            .iter()
-            .any(|rule| rule.has_open_request.is_none())
-    {
-        let why = "the server runs an older release, which does not report when this work ends";
-        return Err(Fatal::new("--wait", why));
-    }
     client.request(route)?;
     if !waits {
         return leave(client, bucket, begun);

@@ -2,6 +2,7 @@
 
 use cairn_api::routes;
 use cairn_api::usage::{NewQuota, Usage, UsagePage};
+use cairn_model::quota::QuotaHolder;
 
 use super::Client;
 use crate::args::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs, SizeArgs};
@@ -16,13 +17,6 @@ const HEADINGS: [&str; 7] = [
     "size",
     "quota",
 ];
-
-/// What has a usage and a quota.
-#[derive(Clone, Copy)]
-pub(super) enum QuotaHolder {
-    Bucket,
-    Account,
-}
 
 /// Shows the usage of a bucket, or of all buckets.
 pub(super) fn buckets(client: &Client, bucket: Option<&str>, sizes: SizeArgs) -> Result<(), Fatal> {
@@ -60,11 +54,7 @@ fn show(
     name: Option<&str>,
     sizes: SizeArgs,
 ) -> Result<(), Fatal> {
-    let if_empty = match holder {
-        QuotaHolder::Bucket => "There are no buckets.",
-        QuotaHolder::Account => "There are no accounts.",
-    };
-    console::table(&HEADINGS, if_empty);
+    console::table(&HEADINGS, &format!("There are no {}s.", holder.name()));
     if let Some(name) = name {
         let usage = match holder {
             QuotaHolder::Bucket => client.request(routes::BucketUsage::new(name))?,

@@ -5,6 +5,7 @@ use cairn_api::routes;
 use cairn_api::shell_word;
 use cairn_dirs::credentials::Credentials;
 use cairn_identity::users::ROOT;
+use cairn_model::quota::QuotaHolder;
 use cairn_policy::AccessLevel;
 use cairn_world::real::OsEntropy;
 
@@ -148,7 +149,7 @@ fn removal_of(account: &User, ambiguous: &str) -> String {
 /// Names the buckets of an account. Returns `None` if it has none.
 fn bucket_list(client: &Client, id: &str) -> Option<String> {
     let mut names = Vec::new();
-    let listed = usage::for_all(client, usage::QuotaHolder::Bucket, |bucket| {
+    let listed = usage::for_all(client, QuotaHolder::Bucket, |bucket| {
         if bucket.account == id {
             names.push(bucket.name);
         }

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use cairn_api::usage::Usage;
-use cairn_service::usage::Holders;
+use cairn_model::quota::QuotaHolder;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 
 /// A gauge, and how to read its value. Without a value there is no series.
@@ -35,10 +35,10 @@ const OF_ACCOUNTS: [Series; 6] = [
 ];
 
 /// Replaces the series of the buckets or accounts.
-pub(super) fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
+pub(super) fn show(registry: &Registry, holders: QuotaHolder, usages: &[Usage]) {
     let series = match holders {
-        Holders::Buckets => OF_BUCKETS.as_slice(),
-        Holders::Accounts => OF_ACCOUNTS.as_slice(),
+        QuotaHolder::Bucket => OF_BUCKETS.as_slice(),
+        QuotaHolder::Account => OF_ACCOUNTS.as_slice(),
     };
     for (metric, value) in series {
         let mut shown = BTreeSet::new();
@@ -78,8 +78,8 @@ mod tests {
     fn the_series_are_those_of_the_last_look() {
         let registry = Registry::new();
         let both = [usage("a", Some(9)), usage("b", None)];
-        show(&registry, Holders::Buckets, &both);
-        show(&registry, Holders::Accounts, &both);
+        show(&registry, QuotaHolder::Bucket, &both);
+        show(&registry, QuotaHolder::Account, &both);
         let text = prometheus::render(&registry);
         for line in [
             "cairn_bucket_bytes{bucket=\"a\"} 7",
@@ -91,7 +91,7 @@ mod tests {
             assert!(text.lines().any(|shown| shown == line), "{line}: {text}");
         }
         assert!(!text.contains("cairn_bucket_quota_bytes{bucket=\"b\"}"));
-        show(&registry, Holders::Buckets, &both[1..]);
+        show(&registry, QuotaHolder::Bucket, &both[1..]);
         let text = prometheus::render(&registry);
         assert!(!text.contains("{bucket=\"a\"}"), "{text}");
         assert!(text.contains("{account=\"a\"}"), "{text}");

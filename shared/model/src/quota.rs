@@ -2,6 +2,23 @@
 //!
 //! The state machine enforces this rule. Gateways and the command line use it to predict the state machine.
 
+/// What has a usage and a quota.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuotaHolder {
+    Bucket,
+    Account,
+}
+
+impl QuotaHolder {
+    /// Returns the noun for messages. The state machine also sends it as the detail of a refusal.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Bucket => "bucket",
+            Self::Account => "account",
+        }
+    }
+}
+
 /// The two quantities that a quota limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Amount {

@@ -4,6 +4,7 @@
 //! its reason goes to the log.
 
 use cairn_model::DiskId;
+use cairn_model::quota::QuotaHolder;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::Refusal;
 
@@ -72,7 +73,10 @@ impl From<CommitError> for S3Error {
 #[must_use]
 pub fn of_refusal(refusal: Refusal, detail: &str) -> S3Error {
     let code = match refusal {
-        Refusal::QuotaExceeded => return quota_exceeded(detail),
+        Refusal::QuotaExceeded if detail == QuotaHolder::Account.name() => {
+            return quota_exceeded(QuotaHolder::Account);
+        }
+        Refusal::QuotaExceeded => return over_quota(detail, ""),
         Refusal::ObjectLocked => {
             let message = "Access Denied because object protected by object lock.";
             return S3Error::because(Code::AccessDenied, message);
@@ -148,13 +152,19 @@ pub fn still_counting() -> S3Error {
     S3Error::because(Code::ServiceUnavailable, message)
 }
 
-/// Tells a client whose quota does not allow a write: that of the `bucket` or the `account`.
-#[must_use]
-pub fn quota_exceeded(whose: &str) -> S3Error {
-    let mut message = format!("This write would exceed the quota of the {whose}.");
-    if whose == "account" {
-        message.push_str(" The chunks of unfinished uploads count too, for up to seven days.");
-    }
+/// Tells a client whose quota does not allow a write.
+pub fn quota_exceeded(holder: QuotaHolder) -> S3Error {
+    let hint = match holder {
+        QuotaHolder::Bucket => "",
+        QuotaHolder::Account => {
+            " The chunks of unfinished uploads count too, for up to seven days."
+        }
+    };
+    over_quota(holder.name(), hint)
+}
+
+fn over_quota(holder: &str, hint: &str) -> S3Error {
+    let message = format!("This write would exceed the quota of the {holder}.{hint}");
     S3Error::because(Code::QuotaExceeded, message)
 }
 

@@ -10,7 +10,7 @@ use cairn_api::usage::{Quota, Usage, UsagePage};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::quota::{Amount, QuotaUse};
+use cairn_model::quota::{Amount, QuotaHolder, QuotaUse};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -63,9 +63,12 @@ struct Quotas {
 
 impl Quotas {
     fn check(&self, growth: Amount) -> Result<(), S3Error> {
-        for (whose, quota) in [("bucket", self.bucket), ("account", self.account)] {
+        for (holder, quota) in [
+            (QuotaHolder::Bucket, self.bucket),
+            (QuotaHolder::Account, self.account),
+        ] {
             if quota.is_exceeded_by(growth) {
-                return Err(error::quota_exceeded(whose));
+                return Err(error::quota_exceeded(holder));
             }
         }
         Ok(())
@@ -78,15 +81,6 @@ pub(crate) enum NewBytes {
     OfBody,
     /// They may be among the leased bytes already, and must not count twice.
     OfChunks,
-}
-
-/// The kind of holder in a list of usages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Holders {
-    /// All buckets.
-    Buckets,
-    /// All accounts.
-    Accounts,
 }
 
 /// The holder of a quota.
@@ -158,9 +152,13 @@ impl Service {
     /// # Errors
     /// As [`Service::bucket_usage`].
     #[boxed]
-    pub async fn list_usage(&self, holders: Holders, after: &str) -> Result<UsagePage, S3Error> {
+    pub async fn list_usage(
+        &self,
+        holders: QuotaHolder,
+        after: &str,
+    ) -> Result<UsagePage, S3Error> {
         let query = wire::ListUsage {
-            accounts: holders == Holders::Accounts,
+            accounts: holders == QuotaHolder::Account,
             after: after.to_owned(),
             limit: u32::MAX,
         };
@@ -181,7 +179,7 @@ impl Service {
     /// # Errors
     /// As [`Service::bucket_usage`].
     #[boxed]
-    pub async fn largest(&self, holders: Holders, most: usize) -> Result<Vec<Usage>, S3Error> {
+    pub async fn largest(&self, holders: QuotaHolder, most: usize) -> Result<Vec<Usage>, S3Error> {
         let (mut largest, mut after) = (Vec::new(), String::new());
         loop {
             let page = self.list_usage(holders, &after).await?;
@@ -294,7 +292,7 @@ impl Service {
             .with_allowance(allowance)
             .is_exceeded_by(Amount::of_bytes(length))
         {
-            return Err(error::quota_exceeded("account"));
+            return Err(error::quota_exceeded(QuotaHolder::Account));
         }
         Ok(allowance)
     }

@@ -8,12 +8,12 @@ use std::ops::Bound;
 use bytes::Bytes;
 use cairn_model::format_version::{LEVEL_OF_ORGANISATIONS, LEVEL_OF_SAFE_DEFAULTS};
 use cairn_model::limits;
-use cairn_model::quota::Amount;
+use cairn_model::quota::{Amount, QuotaHolder};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{Bucket, Refusal, Reply, Versioning};
 use cairn_wire::rules::quota_use;
 
-use super::{Context, Stop, Transaction, reply_with, versions};
+use super::{Context, Stop, Transaction, reply_with, usage, versions};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -60,9 +60,12 @@ pub(super) fn check_quotas(
     if !context.cluster()?.has_level(LEVEL_OF_SAFE_DEFAULTS) {
         return Ok(());
     }
-    for (whose, row) in [
-        ("bucket", txn.get(&BucketUsageKey(bucket.id))?),
-        ("account", txn.get(&AccountUsageKey(bucket.domain))?),
+    for (holder, row) in [
+        (QuotaHolder::Bucket, txn.get(&BucketUsageKey(bucket.id))?),
+        (
+            QuotaHolder::Account,
+            txn.get(&AccountUsageKey(bucket.domain))?,
+        ),
     ] {
         let row = row.unwrap_or_default();
         let quota = row.quota.unwrap_or_default().bytes;
@@ -73,12 +76,13 @@ pub(super) fn check_quotas(
         let replaced = replaced_length(txn, bucket, key)?.min(stored);
         let growth = Amount::of_bytes(length.saturating_sub(replaced));
         if quota_use(row.quota, row.usage, 0).is_exceeded_by(growth) {
-            return Err(Stop::Refused(Refusal::QuotaExceeded, whose.to_owned()));
+            return Err(usage::exceeded(holder));
         }
         // If the usage is above the quota already, objects can still be replaced with ones that are not longer.
         if row.open_upload_bytes > quota.max(stored) {
             let detail = format!(
-                "{whose}, which also limits the parts of its unfinished multipart uploads. Complete or abort some of these uploads"
+                "{}, which also limits the parts of its unfinished multipart uploads. Complete or abort some of these uploads",
+                holder.name()
             );
             return Err(Stop::Refused(Refusal::QuotaExceeded, detail));
         }

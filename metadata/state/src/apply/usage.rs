@@ -8,7 +8,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::limits;
-use cairn_model::quota::Amount;
+use cairn_model::quota::{Amount, QuotaHolder};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, CountUsage, PutQuota, Quota, Refusal, Reply, Usage,
@@ -107,20 +107,24 @@ pub(crate) fn record(
         is_unlimited: delta.is_unlimited || context.defers_quotas,
         ..delta
     };
-    let row = add(row, delta, "bucket")?;
+    let row = add(row, delta, QuotaHolder::Bucket)?;
     txn.put(&bucket_key, &row);
     let account_key = AccountUsageKey(bucket.domain);
     let row = txn.get(&account_key)?.unwrap_or_default();
-    let row = add(row, delta, "account")?;
+    let row = add(row, delta, QuotaHolder::Account)?;
     txn.put(&account_key, &row);
     Ok(())
 }
 
-fn add(row: UsageRow, delta: Delta, whose: &str) -> Result<UsageRow, Stop> {
+pub(super) fn exceeded(holder: QuotaHolder) -> Stop {
+    Stop::Refused(Refusal::QuotaExceeded, holder.name().to_owned())
+}
+
+fn add(row: UsageRow, delta: Delta, holder: QuotaHolder) -> Result<UsageRow, Stop> {
     if !delta.is_unlimited
         && quota_use(row.quota, row.usage, row.leased_bytes).is_exceeded_by(delta.growth())
     {
-        return Err(Stop::Refused(Refusal::QuotaExceeded, whose.to_owned()));
+        return Err(exceeded(holder));
     }
     let usage = Some(delta.applied_to(row.usage.unwrap_or_default()));
     Ok(UsageRow { usage, ..row })
@@ -151,8 +155,8 @@ impl UsageBefore {
             versions: added(after.versions, before.versions),
             ..Delta::default()
         };
-        add(self.bucket, delta, "bucket")?;
-        add(self.account, delta, "account")?;
+        add(self.bucket, delta, QuotaHolder::Bucket)?;
+        add(self.account, delta, QuotaHolder::Account)?;
         Ok(())
     }
 }
@@ -190,7 +194,7 @@ pub(super) fn check_leased(
     let growth = Amount::of_bytes(row.leased_bytes.saturating_sub(before));
     let quota = quota_use(row.quota, row.usage, before).with_allowance(allowance);
     if quota.is_exceeded_by(growth) {
-        return Err(Stop::Refused(Refusal::QuotaExceeded, "account".to_owned()));
+        return Err(exceeded(QuotaHolder::Account));
     }
     Ok(())
 }

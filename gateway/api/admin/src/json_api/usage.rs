@@ -3,9 +3,10 @@
 use cairn_api::routes;
 use cairn_api::usage::{EndedLeases, NewQuota, Quota, Usage, UsagePage};
 use cairn_identity::OperatorAction;
+use cairn_model::quota::QuotaHolder;
 use cairn_s3::{BucketName, Query};
 use cairn_service::access::{BucketAction, BucketRequest};
-use cairn_service::usage::{Holder, Holders, UsageError};
+use cairn_service::usage::{Holder, UsageError};
 use http::StatusCode;
 
 use super::call::Call;
@@ -34,19 +35,19 @@ impl From<UsageError> for ApiError {
 }
 
 pub(super) async fn buckets(call: Call<routes::BucketUsages>) -> ApiResult<UsagePage> {
-    list(&call, call.query(), Holders::Buckets).await
+    list(&call, call.query(), QuotaHolder::Bucket).await
 }
 
 pub(super) async fn accounts(call: Call<routes::AccountUsages>) -> ApiResult<UsagePage> {
-    list(&call, call.query(), Holders::Accounts).await
+    list(&call, call.query(), QuotaHolder::Account).await
 }
 
-async fn list(gateway: &AdminState, query: &Query, holders: Holders) -> ApiResult<UsagePage> {
+async fn list(gateway: &AdminState, query: &Query, holders: QuotaHolder) -> ApiResult<UsagePage> {
     let after = query.get("after").unwrap_or_default();
     let mut page = gateway.service.list_usage(holders, after).await?;
     let importing = match holders {
-        Holders::Buckets => gateway.service.importing_buckets().await?,
-        Holders::Accounts => Vec::new(),
+        QuotaHolder::Bucket => gateway.service.importing_buckets().await?,
+        QuotaHolder::Account => Vec::new(),
     };
     for usage in &mut page.usages {
         usage.importing = importing.contains(&usage.name);

@@ -3,10 +3,10 @@
 use cairn_api::usage::Usage;
 use cairn_identity::OperatorAction;
 use cairn_identity::users::ROOT;
+use cairn_model::quota::QuotaHolder;
 use cairn_policy::Resource;
 use cairn_s3::{S3Error, Timestamp};
 use cairn_service::cluster::{BuildInfo, ClusterInfo, DiskInfo, NodeInfo};
-use cairn_service::usage::Holders;
 use serde_json::{Value, json};
 
 use super::ask::{Ask, Reply};
@@ -32,7 +32,7 @@ async fn totals(
 ) -> Result<Totals, AdminError> {
     let (mut totals, mut after) = (Totals::default(), String::new());
     loop {
-        let page = ask.service.list_usage(Holders::Buckets, &after).await?;
+        let page = ask.service.list_usage(QuotaHolder::Bucket, &after).await?;
         for usage in page.usages.iter().filter(|usage| counts(usage)) {
             totals.buckets += 1;
             totals.objects += usage.objects;

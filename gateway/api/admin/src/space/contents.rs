@@ -11,9 +11,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_api::usage::Usage;
 use cairn_model::limits;
+use cairn_model::quota::QuotaHolder;
 use cairn_s3::{Code, S3Error};
 use cairn_service::Service;
-use cairn_service::usage::Holders;
 use cairn_service::version_scan::{ScanStart, VersionScan};
 use cairn_wire::metadata::ListedVersion;
 use tokio::sync::Mutex;
@@ -237,7 +237,7 @@ impl SurveyState {
         let mut contents = StoreContents::default();
         let mut next = Some(String::new());
         while let Some(after) = next {
-            let page = service.list_usage(Holders::Accounts, &after).await?;
+            let page = service.list_usage(QuotaHolder::Account, &after).await?;
             for usage in &page.usages {
                 contents.leases.add(&usage.name, usage.leased_bytes);
             }
@@ -246,7 +246,7 @@ impl SurveyState {
         let mut largest: Vec<Usage> = Vec::new();
         let mut next = Some(String::new());
         while let Some(after) = next {
-            let page = service.list_usage(Holders::Buckets, &after).await?;
+            let page = service.list_usage(QuotaHolder::Bucket, &after).await?;
             largest.extend(page.usages);
             largest.sort_by_key(|usage| Reverse((has_older_versions(usage), usage.bytes)));
             let with_pass = largest

@@ -4,8 +4,8 @@ use cairn_api::compression::Savings;
 use cairn_api::usage::Usage;
 use cairn_boxed::boxed;
 use cairn_model::limits;
+use cairn_model::quota::QuotaHolder;
 use cairn_objects::{Code, S3Error};
-use cairn_service::usage::Holders;
 
 use super::buckets::{self, CompressionControl};
 
@@ -29,7 +29,7 @@ impl CompressionControl<'_> {
         let mut in_chunks: u64 = 0;
         let mut next = Some(String::new());
         while let Some(after) = next {
-            let page = service.list_usage(Holders::Buckets, &after).await?;
+            let page = service.list_usage(QuotaHolder::Bucket, &after).await?;
             for usage in &page.usages {
                 savings.object_bytes = savings.object_bytes.saturating_add(usage.bytes);
                 in_chunks = in_chunks.saturating_add(least_in_chunks(usage));
