@@ -169,15 +169,24 @@ impl Encoding<bool> for Fixed {
     }
 }
 
+#[inline]
+fn flipped(version: RowVersion) -> RowVersion {
+    RowVersion {
+        generation: !version.generation,
+        sequence: !version.sequence,
+        ordinal: !version.ordinal,
+    }
+}
+
 impl Encoding<RowVersion> for Inverted {
     #[inline]
     fn write(field: &RowVersion, out: &mut Vec<u8>) {
-        out.extend(field.to_bytes().map(|byte| !byte));
+        Fixed::write(&flipped(*field), out);
     }
 
     #[inline]
     fn read(rest: &mut &[u8]) -> Option<RowVersion> {
-        RowVersion::from_bytes(&take::<{ RowVersion::LEN }>(rest)?.map(|byte| !byte))
+        Fixed::read(rest).map(flipped)
     }
 }
 
