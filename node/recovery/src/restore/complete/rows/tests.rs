@@ -1,5 +1,3 @@
-use std::path::Path;
-
 use cairn_dirs::first_placement::{default_coding, init};
 use cairn_dirs::identity::{Directories, Identity};
 use cairn_metadata::planner::placement::DiskWeights;
@@ -103,13 +101,13 @@ fn restore(from: &State, disks: u8, gap: Option<u8>, seed: u64) -> (State, Audit
 
 #[test]
 fn every_kind_of_row_has_a_fate() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../metadata/keyspace/src");
-    let mut kinds = BTreeSet::from([0]);
-    for file in folder.read_dir().unwrap() {
-        let text = std::fs::read_to_string(file.unwrap().path()).unwrap_or_default();
-        let prefixes = text.split("const PREFIX: u8 = 0x").skip(1);
-        kinds.extend(prefixes.map(|rest| u8::from_str_radix(&rest[..2], 16).unwrap()));
-    }
+    // This file has an example of each kind of key.
+    let examples = include_str!("../../../../../../metadata/keyspace/src/tests/stored_keys.tsv");
+    let keys = examples
+        .lines()
+        .map(|line| line.split_once('\t').unwrap().1);
+    let prefixes = keys.map(|key| u8::from_str_radix(&key[..2], 16).unwrap());
+    let kinds: BTreeSet<u8> = prefixes.chain([0]).collect();
     let decided: BTreeSet<u8> = (0..=u8::MAX).filter(|kind| fate(*kind).is_some()).collect();
     assert_eq!(decided, kinds);
 }
