@@ -354,8 +354,9 @@ fn outcome(
     let row = row.ok_or_else(|| S3Error::new(Code::InternalError))?;
     match Refusal::try_from(row.refusal) {
         Ok(Refusal::None) => {}
-        Ok(Refusal::HeldBySnapshot) => {
-            return Err(error::of_refusal(Refusal::HeldBySnapshot, &row.held_by));
+        // The message for these refusals depends on their detail.
+        Ok(refusal @ (Refusal::HeldBySnapshot | Refusal::ClockSuspended)) => {
+            return Err(error::of_refusal(refusal, &row.held_by));
         }
         Ok(refusal) => return Err(error::of_refusal(refusal, "a delete")),
         Err(_) => return Err(S3Error::new(Code::InternalError)),
