@@ -1,8 +1,8 @@
-//! Runs `cairn admin bucket` and the commands about the usage of accounts while a server is running.
+//! Runs `cairn admin bucket`, the commands about the usage of accounts, and dry runs under quotas.
 
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
-use cairn_tests::tools::{must_fail, must_run};
+use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 
 #[test]
 fn usage_is_shown_and_quotas_are_set() {
@@ -36,5 +36,70 @@ fn usage_is_shown_and_quotas_are_set() {
     assert_eq!(refused.status, 403, "{}", refused.text());
     let unknown = must_fail(&mut server.admin(&["bucket", "usage", "nowhere"]));
     assert!(unknown.contains("NoSuchBucket"), "{unknown}");
+    server.stop();
+}
+
+#[test]
+fn a_dry_run_of_a_copy_agrees_with_the_copy_about_quotas() {
+    let site = Site::new(1);
+    let server = site.start();
+    let must_send = |call| assert_eq!(s3::send_when_available(&server.client, &call).status, 200);
+    let set_versioning = |status: &str| {
+        let document =
+            format!("<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>");
+        must_send(s3::put("suspended", document.into()).query("versioning", ""));
+    };
+    make_bucket(&server.client, "suspended");
+    set_versioning("Enabled");
+    must_put(&server.client, "suspended/a", &[1; 100]);
+    set_versioning("Suspended");
+    make_bucket(&server.client, "annotated");
+    must_put(&server.client, "annotated/a", &[1; 60]);
+    let annotation = s3::put("annotated/a", vec![b'n'; 40]).query("annotation", "");
+    must_send(annotation.query("annotationName", "note"));
+    let file = site.home().join("file");
+    let file = file.to_str().unwrap();
+
+    // Each bucket is charged 100 bytes at the start.
+    let cases = [
+        ("suspended", "199", file, "a", false),
+        ("suspended", "200", file, "a", true),
+        ("suspended", "200", file, "a", true),
+        ("annotated", "199", "s3://annotated/a", "b", false),
+        ("annotated", "100", file, "a", true),
+    ];
+    for (byte, (bucket, quota, from, key, fits)) in (2..).zip(cases) {
+        std::fs::write(file, [byte; 100]).unwrap();
+        must_run(&mut server.admin(&["bucket", "quota", bucket, "--bytes", quota]));
+        let to = format!("s3://{bucket}/{key}");
+        for options in [&["--dry-run"][..], &[]] {
+            let mut copy = server.command("cp", &[from, &to]);
+            let output = copy.args(options).output().unwrap();
+            assert_eq!(output.status.success(), fits, "{copy:?}: {output:?}");
+        }
+    }
+    server.stop();
+}
+
+#[test]
+fn a_dry_run_says_that_it_cannot_read_the_quota_of_an_account() {
+    let site = Site::new(1);
+    let server = site.start();
+    let (access_key, secret_key) = ("acme-key", "acme-secret");
+    let keys = ["--access-key", access_key, "--secret-key", secret_key];
+    must_run(server.admin(&["user", "add", "acme"]).args(keys));
+    let as_acme = |name, words: &[&str]| {
+        let mut command = server.command(name, words);
+        command.env("CAIRN_ROOT_ACCESS_KEY", access_key);
+        must_run_and_say(command.env("CAIRN_ROOT_SECRET_KEY", secret_key))
+    };
+    let file = site.home().join("file");
+    std::fs::write(&file, "text").unwrap();
+    as_acme("mb", &["s3://acme"]);
+    let said = as_acme("cp", &[file.to_str().unwrap(), "s3://acme/a", "--dry-run"]);
+    assert!(
+        said.contains("the quota of the account acme was not checked"),
+        "{said}"
+    );
     server.stop();
 }

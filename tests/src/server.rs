@@ -273,7 +273,8 @@ impl Server<'_> {
         self.command("receipt", words)
     }
 
-    fn command(&self, name: &str, words: &[&str]) -> Command {
+    /// Like [`Server::admin`], for any command that calls the server.
+    pub fn command(&self, name: &str, words: &[&str]) -> Command {
         let mut command = Command::new(binary::cairn());
         give_credentials(&mut command);
         command.args([name, "--endpoint", &self.endpoint]);

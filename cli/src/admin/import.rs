@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use cairn_api::imports::{Omission, OtherBuckets, OtherStore};
-use cairn_api::jobs::{Job, NewJob};
+use cairn_api::jobs::{Job, NewJob, PlannedTotals};
 use cairn_api::routes;
 use cairn_api::states::JobState;
 use cairn_gateway::MINIO_VOLUME;
@@ -156,10 +156,10 @@ impl Importer<'_> {
         }
     }
 
-    /// Lists the imported objects that the source no longer has, and deletes them after a confirmation. Returns their number
-    /// for each affected bucket.
-    fn delete_withdrawn(&self) -> Result<BTreeMap<&str, u64>, Fatal> {
-        let mut affected = BTreeMap::new();
+    /// Lists the imported objects that the source no longer has, and deletes them after a confirmation. Returns their numbers
+    /// for each bucket.
+    fn delete_withdrawn(&self) -> Result<BTreeMap<&str, PlannedTotals>, Fatal> {
+        let mut planned = BTreeMap::new();
         for bucket in &self.listed.buckets {
             self.print_heading(bucket);
             let totals = match jobs::list_changes(
@@ -171,16 +171,16 @@ impl Importer<'_> {
                 }
                 totals => totals?,
             };
-            if totals.deleted + totals.failed > 0 {
-                affected.insert(bucket.as_str(), totals.deleted);
-            }
+            planned.insert(bucket.as_str(), totals);
         }
-        let count: u64 = affected.values().sum();
+        let mut affected = planned.clone();
+        affected.retain(|_, totals| totals.deleted + totals.failed > 0);
+        let count: u64 = affected.values().map(|totals| totals.deleted).sum();
         console::notice(format_args!(
             "{count} imported objects or versions to delete, because the source no longer has them"
         ));
         if self.args.dry_run || affected.is_empty() {
-            return Ok(affected);
+            return Ok(planned);
         }
         if !self.args.yes && console::agrees("Delete them in Cairn?") != Some(true) {
             return Err(Fatal::new(
@@ -192,7 +192,7 @@ impl Importer<'_> {
             let job = self.submit(DELETION, bucket, MissingKeys::Skip.name())?;
             jobs::follow(self.client, &job.name)?;
         }
-        Ok(affected)
+        Ok(planned)
     }
 
     fn print_heading(&self, bucket: &str) {
@@ -274,14 +274,18 @@ impl Importer<'_> {
     }
 
     /// Prints the name of each bucket, and then what its import would do.
-    fn dry_run(&self, deletions: &BTreeMap<&str, u64>) -> Result<(), Fatal> {
+    fn dry_run(&self, deletions: &BTreeMap<&str, PlannedTotals>) -> Result<(), Fatal> {
         let mut outcome = Ok(());
         for bucket in &self.listed.buckets {
             let to = self.destination(bucket);
             self.print_heading(bucket);
             let job = self.job("import", bucket, MissingKeys::Skip.name());
             let summarized = jobs::list_changes(self.client, job).and_then(|mut totals| {
-                totals.deleted += deletions.get(bucket.as_str()).unwrap_or(&0);
+                if let Some(deletion) = deletions.get(bucket.as_str()) {
+                    totals.deleted += deletion.deleted;
+                    totals.kept += deletion.kept;
+                    totals.failed += deletion.failed;
+                }
                 jobs::summarize_changes(totals)
             });
             if let Err(error) = summarized {

@@ -3,9 +3,9 @@
 use cairn_model::limits::{PARTS_MAX, PUT_LEN_MAX};
 
 use crate::attributes::{ENCRYPTION, STORAGE_CLASS, TAG_COUNT};
-use crate::forecast::Replaced;
 use crate::head::ObjectHead;
 use crate::plain::{MultipartUpload, OldObject, written_etag};
+use crate::quota_forecast::WriteSource;
 use crate::{HeaderList, NameFilter, ObjectName, Result, TransferError, TransferRun, workers};
 
 const COPIED_PART_LEN: u64 = 512 << 20;
@@ -41,7 +41,7 @@ impl TransferRun<'_> {
         let name = from.key.rsplit('/').next().unwrap_or_default();
         let to = to.joined(if to.is_folder() { name } else { "" });
         self.copy_one(from, &to)?;
-        self.forecast.check_quotas(&to.bucket)
+        self.quota_forecast.check()
     }
 
     /// Copies the included objects in a folder, one page of the listing at a time. Those that fail are reported and
@@ -88,7 +88,7 @@ impl TransferRun<'_> {
         if listed == 0 && !from.key.is_empty() {
             return Err(TransferError::new(&from, "no object has this prefix"));
         }
-        self.forecast.check_quotas(&to.bucket)
+        self.quota_forecast.check()
     }
 
     fn copy_one(&self, from: &ObjectName, to: &ObjectName) -> Result<()> {
@@ -107,10 +107,9 @@ impl TransferRun<'_> {
         }
         let store = self.store.for_destination();
         let writer = TransferRun::new(&store, self.wanted.clone(), self.is_dry);
-        let (replaced, old) = match writer.old_object(to)? {
-            OldObject::Absent => (Replaced::Nothing, HeaderList::new()),
-            OldObject::Hidden => (Replaced::Unknown, HeaderList::new()),
-            OldObject::Found(old) => (Replaced::Bytes(old.size), old.headers),
+        let (replaces, old) = match writer.old_object(to)? {
+            OldObject::Absent | OldObject::Hidden => (false, HeaderList::new()),
+            OldObject::Found(old) => (true, old.headers),
         };
         let mut headers = writer.headers_of_copy(&source.headers, &old, &to.bucket)?;
         let naming = self.source_headers(from.path_of_version(version_id), source);
@@ -121,7 +120,8 @@ impl TransferRun<'_> {
             {
                 writer.forecast.check_permission("s3:PutObject", to)?;
             }
-            self.forecast.plan_write(source.size, replaced);
+            self.quota_forecast
+                .plan_write(to, source.size, WriteSource::Copy(from, version_id));
         } else if source.size > PUT_LEN_MAX {
             if source.headers.contains_key(TAG_COUNT) {
                 headers.insert("x-amz-tagging".into(), writer.tags(from, version_id)?);
@@ -138,7 +138,7 @@ impl TransferRun<'_> {
             )?;
         }
         self.progress.add(source.size, 0);
-        self.report_write("copy", to, matches!(replaced, Replaced::Bytes(_)));
+        self.report_write("copy", to, replaces);
         Ok(())
     }
 

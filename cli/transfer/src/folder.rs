@@ -102,7 +102,7 @@ impl TransferRun<'_> {
                 is_complete && listed.is_none(),
             )
         })?;
-        if let Err(error) = self.forecast.check_quotas(&to.bucket) {
+        if let Err(error) = self.quota_forecast.check() {
             self.progress.fail(&error);
         }
         if copy.may_delete() {

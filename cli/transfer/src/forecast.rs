@@ -4,25 +4,22 @@
 //! more changes than the run makes, but never fewer.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cairn_api::caller::PermissionQuestion;
 use cairn_api::jobs::{DryRun, PlannedAction};
 use cairn_api::route::{NoContent, Route};
 use cairn_api::routes;
-use cairn_api::usage::Usage;
 use cairn_model::object_lock::{Governance, Protection, Retention, RetentionClock};
-use cairn_model::quota::{Amount, QuotaUse};
 use cairn_objects::{Code, Timestamp};
+use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
-use cairn_world::{Clock as _, lock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::store::{DeletionTarget, NO_HEADERS};
-use crate::{BucketVersioning, ObjectName, RemoteStore, Result, TransferError, escaped, workers};
+use crate::{ObjectName, RemoteStore, Result, TransferError, escaped, workers};
 
 /// The run can do without these answers, so it does not wait long for them.
 const ATTEMPTS: u32 = 2;
@@ -35,27 +32,6 @@ pub(crate) struct Forecast<'a> {
     store: &'a RemoteStore<'a>,
     /// Whether a question about permissions got no answer, as with other stores.
     lacks_permissions: AtomicBool,
-    writes: Mutex<PlannedWrites>,
-}
-
-/// The uploads that a dry run has pretended.
-#[derive(Clone, Copy, Default)]
-struct PlannedWrites {
-    objects: u64,
-    bytes: u64,
-    replaced_objects: u64,
-    replaced_bytes: u64,
-    /// Whether an upload replaces an object of unknown length.
-    has_unknown: bool,
-    may_use_chunks: bool,
-}
-
-/// What a pretended upload replaces.
-#[derive(Clone, Copy)]
-pub(crate) enum Replaced {
-    Nothing,
-    Bytes(u64),
-    Unknown,
 }
 
 impl RemoteStore<'_> {
@@ -154,7 +130,6 @@ impl<'a> Forecast<'a> {
         Self {
             store,
             lacks_permissions: AtomicBool::default(),
-            writes: Mutex::default(),
         }
     }
 
@@ -201,73 +176,5 @@ impl<'a> Forecast<'a> {
                 },
             )
         })
-    }
-
-    /// Counts an upload of a dry run for [`Self::check_quotas`].
-    pub(crate) fn plan_write(&self, size: u64, replaced: Replaced) {
-        let mut writes = lock(&self.writes);
-        writes.objects += 1;
-        writes.bytes += size;
-        match replaced {
-            Replaced::Nothing => {}
-            Replaced::Bytes(old) => {
-                writes.replaced_objects += 1;
-                writes.replaced_bytes += old;
-            }
-            Replaced::Unknown => writes.has_unknown = true,
-        }
-    }
-
-    /// Notes that an upload of a dry run is long enough to be sent in chunks.
-    pub(crate) fn plan_chunks(&self) {
-        lock(&self.writes).may_use_chunks = true;
-    }
-
-    /// Fails if the uploads of a dry run would exceed a quota, in whichever order they arrive.
-    pub(crate) fn check_quotas(&self, bucket: &str) -> Result<()> {
-        let writes = *lock(&self.writes);
-        if writes.objects == 0 {
-            return Ok(());
-        }
-
-        let Some(of_bucket) = self.store.look_up(routes::BucketUsage::new(bucket)) else {
-            return Ok(());
-        };
-        let of_account = self
-            .store
-            .look_up(routes::AccountUsage::new(&of_bucket.account));
-        let (versions, bytes) = match self.store.versioning(bucket) {
-            Ok(BucketVersioning::Enabled) => (writes.objects, writes.bytes),
-            _ if writes.has_unknown => return Ok(()),
-            _ => (
-                writes.objects - writes.replaced_objects,
-                writes.bytes.saturating_sub(writes.replaced_bytes),
-            ),
-        };
-        let quota_use = |usage: Usage| QuotaUse {
-            quota: Amount {
-                bytes: usage.quota.bytes.unwrap_or(0),
-                versions: usage.quota.versions.unwrap_or(0),
-            },
-            stored: Amount {
-                bytes: usage.bytes,
-                versions: usage.versions,
-            },
-            // An upload of chunks can take over or give up the leased chunks of an interrupted upload.
-            leased_bytes: if writes.may_use_chunks {
-                0
-            } else {
-                usage.leased_bytes
-            },
-        };
-        for (whose, usage) in [("bucket", Some(of_bucket)), ("account", of_account)] {
-            if usage
-                .is_some_and(|usage| quota_use(usage).is_exceeded_by(Amount { bytes, versions }))
-            {
-                let why = format!("the uploads would exceed the quota of the {whose}");
-                return Err(TransferError::new("QuotaExceeded", why));
-            }
-        }
-        Ok(())
     }
 }

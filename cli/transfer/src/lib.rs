@@ -13,7 +13,7 @@
 //! |---|---|
 //! | Commands | `folder`, `several`, `single`, `copy`, `rename`, `undo`, `bucket_removal`, `removal`, `status` |
 //! | One file | `download`, `upload`, `delta`, `comparison`, `plain` |
-//! | The run | `run`, `forecast`, `progress`, `walk`, `files` |
+//! | The run | `run`, `forecast`, `quota_forecast`, `progress`, `walk`, `files` |
 //! | The store | `buckets`, `listing`, `catalog`, `head`, `attributes`, `store`, `retries` |
 //! | The basis | `output`, `workers`, `filter`, `error` |
 //!
@@ -42,6 +42,7 @@ mod mount_points;
 mod output;
 mod plain;
 mod progress;
+mod quota_forecast;
 mod removal;
 mod rename;
 mod retries;

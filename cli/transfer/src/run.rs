@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use crate::forecast::Forecast;
 use crate::progress::TransferProgress;
+use crate::quota_forecast::QuotaForecast;
 use crate::{
     ObjectName, RemoteStore, Result, TransferChange, TransferError, TransferTotals,
     WantedAttributes, attributes,
@@ -15,6 +16,7 @@ pub struct TransferRun<'a> {
     pub(crate) wanted: WantedAttributes,
     pub(crate) is_dry: bool,
     pub(crate) forecast: Forecast<'a>,
+    pub(crate) quota_forecast: QuotaForecast<'a>,
     pub(crate) progress: TransferProgress<'a>,
 }
 
@@ -33,6 +35,7 @@ impl<'a> TransferRun<'a> {
             wanted,
             is_dry,
             forecast: Forecast::new(store),
+            quota_forecast: QuotaForecast::new(store),
             progress: TransferProgress::new(store.output),
         }
     }

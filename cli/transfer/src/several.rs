@@ -35,7 +35,7 @@ impl TransferRun<'_> {
             self.upload_one(path, to)
                 .unwrap_or_else(|error| self.progress.fail(&error));
         }
-        self.forecast.check_quotas(&to.bucket)
+        self.quota_forecast.check()
     }
 
     /// Downloads objects under the last parts of their keys. Those that fail are reported and [counted](Self::failures).

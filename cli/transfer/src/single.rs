@@ -13,7 +13,7 @@ impl TransferRun<'_> {
     /// The object does not have the content of the file.
     pub fn upload_file(&self, from: &Path, to: &ObjectName) -> Result<()> {
         self.upload_one(from, to)?;
-        self.forecast.check_quotas(&to.bucket)
+        self.quota_forecast.check()
     }
 
     pub(crate) fn upload_one(&self, from: &Path, to: &ObjectName) -> Result<()> {
@@ -41,7 +41,7 @@ impl TransferRun<'_> {
             return Err(TransferError::new(to, "standard input needs a whole key"));
         }
         self.count(to, upload::stream(self, from, to))?;
-        self.forecast.check_quotas(&to.bucket)
+        self.quota_forecast.check()
     }
 
     /// Downloads an object. A folder gets the name of the object.

@@ -21,10 +21,10 @@ use crate::attributes::{CONTENT_TYPE, ENCRYPTION, METADATA, TAG_COUNT};
 use crate::comparison::{ComparedStream, ContentComparison, USUAL_PARTS_MIB};
 use crate::equal_files::EqualFile;
 use crate::files::{OpenFile, about};
-use crate::forecast::Replaced;
 use crate::head::ObjectHead;
 use crate::listing::{ChunkList, ChunkObstacle, ObjectPiece};
 use crate::plain::{OldObject, PART_LEN};
+use crate::quota_forecast::WriteSource;
 use crate::store::NO_HEADERS;
 use crate::{HeaderList, ObjectName, Result, TransferError, TransferRun, content_types};
 
@@ -39,8 +39,6 @@ struct ObjectUpload<'a> {
     /// The length of the file, or of what is known of the stream.
     size: u64,
     old: Option<ObjectHead>,
-    /// What the quotas get back in a bucket without versions.
-    replaced: Replaced,
     chunks: ChunkList,
     /// Where the old object has the chunk with a hash.
     old_offsets: BTreeMap<String, u64>,
@@ -138,7 +136,6 @@ impl<'a> ObjectUpload<'a> {
             file,
             size,
             old: None,
-            replaced: Replaced::Nothing,
             chunks: ChunkList::default(),
             old_offsets: BTreeMap::new(),
             has_leases: AtomicBool::new(false),
@@ -162,14 +159,12 @@ impl<'a> ObjectUpload<'a> {
         match self.run.old_object(self.object)? {
             OldObject::Absent => {}
             OldObject::Hidden => {
-                self.replaced = Replaced::Unknown;
                 self.run.progress.explain(
                     self.object,
                     "you may not read it or see that it is absent, so it is written without a comparison, and does not keep an old object's KMS key",
                 );
             }
             OldObject::Found(old) => {
-                self.replaced = Replaced::Bytes(old.size);
                 self.headers = self.headers_after(&old.headers);
                 self.old = Some(old);
             }
@@ -277,10 +272,14 @@ impl<'a> ObjectUpload<'a> {
                 .forecast
                 .check_permission("s3:PutObject", self.object)?;
         }
-        self.run.forecast.plan_write(size, self.replaced);
-        if size > SMALL_LEN_MAX {
-            self.run.forecast.plan_chunks();
-        }
+        let source = if size > SMALL_LEN_MAX {
+            WriteSource::Chunks
+        } else {
+            WriteSource::Request
+        };
+        self.run
+            .quota_forecast
+            .plan_write(self.object, size, source);
         Ok(())
     }
 

@@ -108,7 +108,7 @@ impl FakeBucket {
                     json!({ "allowed": question["actions"] })
                 }
             }
-            "/v1/buckets/bucket/usage" if self.foresees => json!({
+            "/v1/buckets/bucket/usage" | "/v1/accounts/root/usage" if self.foresees => json!({
                 "name": BUCKET, "account": "root", "objects": 0, "versions": 0, "delete_markers": 0,
                 "bytes": self.used(), "leased_bytes": self.leased, "quota": { "bytes": self.quota }, "counting": false,
             }),

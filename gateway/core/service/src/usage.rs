@@ -50,9 +50,6 @@ fn describe(name: &str, account: &str, answer: wire::UsageAnswer) -> Usage {
 pub struct PlannedUsage {
     bytes: u64,
     versions: u64,
-    /// By how much the bucket has shrunk. `bytes` is 0 then.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    freed_bytes: Option<u64>,
 }
 
 /// The quotas that apply to a write.
@@ -312,25 +309,17 @@ impl Service {
         let Some(mut quotas) = self.quotas(bucket).await? else {
             return Ok(());
         };
-        let freed_bytes = planned.freed_bytes.unwrap_or(0);
         for QuotaUse { stored, .. } in [&mut quotas.bucket, &mut quotas.account] {
-            stored.bytes = stored
-                .bytes
-                .saturating_add(planned.bytes)
-                .saturating_sub(freed_bytes);
+            stored.bytes = stored.bytes.saturating_add(planned.bytes);
             stored.versions = stored.versions.saturating_add(planned.versions);
         }
         let replaced = self.replaced_version(bucket, key.as_str().as_bytes());
         let replaced = replaced.await?.as_ref().map(charged_length);
         let growth = Amount::of_version(charged_length(source), replaced);
         quotas.check(growth)?;
-        let added = planned.bytes.saturating_add(charged_length(source));
-        let freed = freed_bytes.saturating_add(replaced.unwrap_or(0));
-        *planned = PlannedUsage {
-            bytes: added.saturating_sub(freed),
-            versions: planned.versions.saturating_add(growth.versions),
-            freed_bytes: freed.checked_sub(added),
-        };
+        // A job copies several objects at once, so no copy can count on the space that another one frees.
+        planned.bytes = planned.bytes.saturating_add(growth.bytes);
+        planned.versions = planned.versions.saturating_add(growth.versions);
         Ok(())
     }
 
@@ -447,7 +436,6 @@ mod tests {
         // The bucket has 20 bytes: `plain` has 10, and `annotated` has 4 and an annotation of 6.
         for (bytes, versions, writes, expected) in [
             (25, 0, [("new", 5), ("other", 1)], [true, false]),
-            (20, 0, [("plain", 2), ("new", 8)], [true, true]),
             (20, 0, [("plain", 2), ("new", 9)], [true, false]),
             (20, 0, [("annotated", 10), ("new", 1)], [true, false]),
             (5, 0, [("plain", 10), ("annotated", 11)], [true, false]),

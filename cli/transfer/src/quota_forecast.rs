@@ -1,0 +1,210 @@
+//! Foresees whether the writes of a dry run fit into the quotas of their bucket and its account.
+
+use std::sync::{Mutex, OnceLock};
+
+use cairn_api::routes;
+use cairn_api::usage::Usage;
+use cairn_model::quota::{Amount, QuotaHolder, QuotaUse};
+use cairn_world::lock;
+use serde::Deserialize;
+
+use crate::store::NO_HEADERS;
+use crate::{BucketVersioning, ObjectName, RemoteStore, Result, TransferError};
+
+/// The writes that a dry run has pretended. All of them go to one bucket.
+pub(crate) struct QuotaForecast<'a> {
+    store: RemoteStore<'a>,
+    /// `None` if the store does not tell the usage of the bucket, as other stores never do.
+    destination: OnceLock<Option<Destination>>,
+    writes: Mutex<PlannedWrites>,
+}
+
+/// Where the content of a pretended write comes from.
+#[derive(Clone, Copy)]
+pub(crate) enum WriteSource<'a> {
+    Request,
+    /// An upload of chunks can take over or give up the leased chunks of an interrupted upload.
+    Chunks,
+    /// A copy gets the annotations of this object and version.
+    Copy(&'a ObjectName, Option<&'a str>),
+}
+
+struct Destination {
+    account: String,
+    versioning: BucketVersioning,
+    /// The holders that have a quota.
+    limited: Vec<(QuotaHolder, Usage)>,
+    is_account_hidden: bool,
+}
+
+#[derive(Clone, Copy, Default)]
+struct PlannedWrites {
+    /// What the writes add to the usage, not counting those that replace a longer version.
+    growth: Amount,
+    /// What the writes that replace a longer version give back.
+    freed_bytes: u64,
+    replaces_unknown: bool,
+    may_use_chunks: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct AnnotationListing {
+    annotations: AnnotationEntries,
+}
+
+#[derive(Deserialize)]
+struct AnnotationEntries {
+    #[serde(default, rename = "AnnotationEntry")]
+    entries: Vec<AnnotationEntry>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct AnnotationEntry {
+    size: u64,
+}
+
+impl<'a> QuotaForecast<'a> {
+    pub(crate) fn new(store: &RemoteStore<'a>) -> Self {
+        Self {
+            store: store.for_destination(),
+            destination: OnceLock::new(),
+            writes: Mutex::default(),
+        }
+    }
+
+    /// Counts a write of `size` bytes. Without a quota, only the first call sends requests.
+    pub(crate) fn plan_write(&self, object: &ObjectName, size: u64, source: WriteSource<'_>) {
+        let destination = self
+            .destination
+            .get_or_init(|| self.look_up(&object.bucket));
+        let Some(destination) = destination.as_ref().filter(|one| !one.limited.is_empty()) else {
+            return;
+        };
+        let length = match source {
+            WriteSource::Request | WriteSource::Chunks => size,
+            WriteSource::Copy(from, version_id) => size + self.annotated_bytes(from, version_id),
+        };
+        let replaced = self.replaced_length(object, destination.versioning);
+        let mut writes = lock(&self.writes);
+        writes.may_use_chunks |= matches!(source, WriteSource::Chunks);
+        let Ok(replaced) = replaced else {
+            writes.replaces_unknown = true;
+            return;
+        };
+        let growth = Amount::of_version(length, replaced);
+        writes.growth.bytes += growth.bytes;
+        writes.growth.versions += growth.versions;
+        writes.freed_bytes += replaced.unwrap_or(0).saturating_sub(length);
+    }
+
+    /// Fails if the writes would exceed a quota, in whichever order they arrive. Says what remains uncertain.
+    pub(crate) fn check(&self) -> Result<()> {
+        let Some(Some(destination)) = self.destination.get() else {
+            return Ok(());
+        };
+        let (writes, output) = (*lock(&self.writes), self.store.output);
+        if writes.replaces_unknown {
+            output.note("the quotas were not checked, because some objects that would be replaced cannot be read");
+            return Ok(());
+        }
+        let net_growth = Amount {
+            bytes: writes.growth.bytes.saturating_sub(writes.freed_bytes),
+            ..writes.growth
+        };
+        for (holder, usage) in &destination.limited {
+            let (quota, holder) = (quota_use(usage, writes), holder.name());
+            if quota.is_exceeded_by(net_growth) {
+                let why = format!("the uploads would exceed the quota of the {holder}");
+                return Err(TransferError::new("QuotaExceeded", why));
+            }
+            if quota.is_exceeded_by(writes.growth) {
+                output.note(&format!(
+                    "some uploads can exceed the quota of the {holder} until others have replaced longer objects. Repeat the command in that case"
+                ));
+            }
+        }
+        if destination.is_account_hidden {
+            output.note(&format!(
+                "the quota of the account {} was not checked, because only operators can read it",
+                destination.account
+            ));
+        }
+        Ok(())
+    }
+
+    fn look_up(&self, bucket: &str) -> Option<Destination> {
+        let of_bucket = self.store.look_up(routes::BucketUsage::new(bucket))?;
+        let account = of_bucket.account.clone();
+        let of_account = self.store.look_up(routes::AccountUsage::new(&account));
+        let is_account_hidden = of_account.is_none();
+        let mut limited = vec![(QuotaHolder::Bucket, of_bucket)];
+        limited.extend(of_account.map(|usage| (QuotaHolder::Account, usage)));
+        limited.retain(|(_, usage)| usage.quota.bytes.or(usage.quota.versions).is_some());
+        Some(Destination {
+            account,
+            // A bucket without versions gives back the most, so a refusal stays certain.
+            versioning: self.store.versioning(bucket).unwrap_or_default(),
+            limited,
+            is_account_hidden,
+        })
+    }
+
+    /// Returns what the quotas charge for the version that a write replaces, if there is one.
+    fn replaced_length(
+        &self,
+        object: &ObjectName,
+        versioning: BucketVersioning,
+    ) -> Result<Option<u64>> {
+        let version_id = match versioning {
+            BucketVersioning::Enabled => return Ok(None),
+            BucketVersioning::Suspended => Some("null"),
+            BucketVersioning::Disabled => None,
+        };
+        let path = object.path_of_version(version_id);
+        let found = self.store.send("HEAD", &path, NO_HEADERS, &[])?;
+        // 405 is the status for a delete marker.
+        if matches!(found.status, 404 | 405) {
+            return Ok(None);
+        }
+        let headers = found.success()?.headers;
+        let size = headers.get("content-length");
+        let size: u64 = size
+            .and_then(|size| size.parse().ok())
+            .ok_or_else(|| TransferError::new(object, "the response has no length"))?;
+        Ok(Some(size + self.annotated_bytes(object, version_id)))
+    }
+
+    /// Returns the length of the annotations that this user can list. One page has all of them.
+    fn annotated_bytes(&self, object: &ObjectName, version_id: Option<&str>) -> u64 {
+        let separator = if version_id.is_some() { '&' } else { '?' };
+        let path = format!(
+            "{}{separator}annotation",
+            object.path_of_version(version_id)
+        );
+        let listing = self.store.send("GET", &path, NO_HEADERS, &[]);
+        let listing = listing.and_then(|response| response.document("ListObjectAnnotationsOutput"));
+        listing.map_or(0, |AnnotationListing { annotations }| {
+            annotations.entries.iter().map(|entry| entry.size).sum()
+        })
+    }
+}
+
+fn quota_use(usage: &Usage, writes: PlannedWrites) -> QuotaUse {
+    QuotaUse {
+        quota: Amount {
+            bytes: usage.quota.bytes.unwrap_or(0),
+            versions: usage.quota.versions.unwrap_or(0),
+        },
+        stored: Amount {
+            bytes: usage.bytes,
+            versions: usage.versions,
+        },
+        leased_bytes: if writes.may_use_chunks {
+            0
+        } else {
+            usage.leased_bytes
+        },
+    }
+}
