@@ -4,7 +4,8 @@
 
 use cairn_job_runner::{Effect, Failure, Step, Tally, Work};
 use cairn_s3::client::StoredVersion;
-use cairn_s3::{Code, S3Error};
+use cairn_s3::{Code, ObjectKey, S3Error};
+use cairn_wire::metadata as wire;
 use futures_util::future::join_all;
 
 use super::missing::Missing;
@@ -25,7 +26,7 @@ impl Transfer<'_> {
         let mut tally = Tally::default();
         let page = keys(self, prefix, &cursor).await?;
         for some in page.keys.chunks(AT_ONCE) {
-            let effects = join_all(some.iter().map(|versions| self.foresee(versions))).await;
+            let effects = join_all(some.iter().map(|versions| self.foresee(work, versions))).await;
             for (newest, effect) in some.iter().map(|versions| versions.last()).zip(effects) {
                 let Some(StoredVersion { key, .. }) = newest else {
                     continue;
@@ -55,7 +56,11 @@ impl Transfer<'_> {
         }
     }
 
-    async fn foresee(&self, versions: &[StoredVersion]) -> Result<Option<Effect>, S3Error> {
+    async fn foresee(
+        &self,
+        work: &Work<'_>,
+        versions: &[StoredVersion],
+    ) -> Result<Option<Effect>, S3Error> {
         let is_object = |version: &StoredVersion| !version.is_delete_marker;
         let missing = match self.missing(versions).await {
             Ok(Some(Missing {
@@ -66,6 +71,14 @@ impl Transfer<'_> {
             Ok(None) => return Ok(None),
             // The import would create the bucket.
             Err(error) if error.code() == Code::NoSuchBucket => {
+                let bucket = wire::Bucket {
+                    id: u64::MAX,
+                    name: self.to.as_str().to_owned(),
+                    owner: self.origin.user.id.clone(),
+                    versioning: wire::Versioning::Enabled.into(),
+                    ..wire::Bucket::default()
+                };
+                self.check_quotas(work, &bucket, versions).await?;
                 return Ok(versions
                     .last()
                     .is_some_and(is_object)
@@ -73,6 +86,8 @@ impl Transfer<'_> {
             }
             Err(error) => return Err(error),
         };
+        self.check_quotas(work, missing.access.bucket(), missing.versions)
+            .await?;
         Ok(
             match (missing.had_object, missing.versions.last().map(is_object)) {
                 (true, Some(true)) => Some(Effect::Replaced),
@@ -83,5 +98,28 @@ impl Transfer<'_> {
                 (true, None) | (false, Some(false)) => None,
             },
         )
+    }
+
+    /// Pretends to write these versions of one key.
+    async fn check_quotas(
+        &self,
+        work: &Work<'_>,
+        bucket: &wire::Bucket,
+        versions: &[StoredVersion],
+    ) -> Result<(), S3Error> {
+        let Some(dry_run) = work.dry_run else {
+            return Ok(());
+        };
+        for version in versions.iter().filter(|version| !version.is_delete_marker) {
+            let key = ObjectKey::parse(version.key.clone())?;
+            let object = wire::Object {
+                length: version.length,
+                ..wire::Object::default()
+            };
+            dry_run
+                .add_version(self.service, bucket, &key, &object)
+                .await?;
+        }
+        Ok(())
     }
 }

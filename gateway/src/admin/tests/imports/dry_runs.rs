@@ -68,6 +68,29 @@ async fn a_dry_run_names_what_is_created_replaced_and_deleted() {
 }
 
 #[tokio::test]
+async fn a_dry_run_names_the_objects_that_exceed_a_quota() {
+    let (site, old) = (site(), OldBucket::start(&[], true).await);
+    let limit = async |path, bytes: u64| {
+        let quota = json!({ "bytes": bytes }).to_string();
+        call(&site, Method::PUT, path, &quota).await;
+    };
+    old.add("first", &[("aa", 1_000), ("bb", 2_000)]);
+    limit("/v1/accounts/root/quota", 3).await;
+    assert_eq!(dry_run(&site, &old).await, ["fail first"]);
+    limit("/v1/accounts/root/quota", 100).await;
+    assert_eq!(dry_run(&site, &old).await, ["create first"]);
+    let working = work(&site);
+    import(&site, &old, "one").await;
+
+    old.add("second", &[("cc", 1_000)]);
+    limit("/v1/buckets/photos/quota", 5).await;
+    assert_eq!(dry_run(&site, &old).await, ["fail second"]);
+    limit("/v1/buckets/photos/quota", 6).await;
+    assert_eq!(dry_run(&site, &old).await, ["create second"]);
+    working.abort();
+}
+
+#[tokio::test]
 async fn a_replacement_counts_once_although_its_step_is_repeated() {
     let (site, old) = (site(), OldBucket::start(&["a", "b", "c"], false).await);
     let working = work(&site);
