@@ -96,10 +96,34 @@ fn a_dry_run_says_that_it_cannot_read_the_quota_of_an_account() {
     let file = site.home().join("file");
     std::fs::write(&file, "text").unwrap();
     as_acme("mb", &["s3://acme"]);
-    let said = as_acme("cp", &[file.to_str().unwrap(), "s3://acme/a", "--dry-run"]);
+    let copy = [file.to_str().unwrap(), "s3://acme/a", "--dry-run"];
+    let said = as_acme("cp", &copy);
     assert!(
-        said.contains("the quota of the account acme was not checked"),
+        said.contains(
+            "not all quotas were checked, because you lack the permission cairn.admin:ReadUsage"
+        ),
         "{said}"
     );
+
+    // This user may only write.
+    let keys = ["--access-key", "writer", "--secret-key", "writer-secret"];
+    must_run(
+        server
+            .admin(&["user", "add", "writer", "--account", "acme"])
+            .args(keys),
+    );
+    must_run(&mut server.admin(&[
+        "policy",
+        "attach",
+        "writeonly",
+        "--user",
+        "writer",
+        "--account",
+        "acme",
+    ]));
+    let mut command = server.command("cp", &copy);
+    command.env("CAIRN_ROOT_ACCESS_KEY", "writer");
+    let said = must_run_and_say(command.env("CAIRN_ROOT_SECRET_KEY", "writer-secret"));
+    assert!(said.contains("the permission cairn:ReadUsage"), "{said}");
     server.stop();
 }

@@ -2,6 +2,7 @@
 
 use std::sync::{Mutex, OnceLock};
 
+use cairn_api::route::Route as _;
 use cairn_api::routes;
 use cairn_api::usage::Usage;
 use cairn_model::quota::{Amount, QuotaHolder, QuotaUse};
@@ -14,8 +15,7 @@ use crate::{BucketVersioning, ObjectName, RemoteStore, Result, TransferError};
 /// The writes that a dry run has pretended. All of them go to one bucket.
 pub(crate) struct QuotaForecast<'a> {
     store: RemoteStore<'a>,
-    /// `None` if the store does not tell the usage of the bucket, as other stores never do.
-    destination: OnceLock<Option<Destination>>,
+    destination: OnceLock<Destination>,
     writes: Mutex<PlannedWrites>,
 }
 
@@ -29,12 +29,13 @@ pub(crate) enum WriteSource<'a> {
     Copy(&'a ObjectName, Option<&'a str>),
 }
 
+#[derive(Default)]
 struct Destination {
-    account: String,
     versioning: BucketVersioning,
     /// The holders that have a quota.
     limited: Vec<(QuotaHolder, Usage)>,
-    is_account_hidden: bool,
+    /// The permission without which a quota cannot be checked.
+    missing_permission: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -79,9 +80,9 @@ impl<'a> QuotaForecast<'a> {
         let destination = self
             .destination
             .get_or_init(|| self.look_up(&object.bucket));
-        let Some(destination) = destination.as_ref().filter(|one| !one.limited.is_empty()) else {
+        if destination.limited.is_empty() {
             return;
-        };
+        }
         let length = match source {
             WriteSource::Request | WriteSource::Chunks => size,
             WriteSource::Copy(from, version_id) => size + self.annotated_bytes(from, version_id),
@@ -101,7 +102,7 @@ impl<'a> QuotaForecast<'a> {
 
     /// Fails if the writes would exceed a quota, in whichever order they arrive. Says what remains uncertain.
     pub(crate) fn check(&self) -> Result<()> {
-        let Some(Some(destination)) = self.destination.get() else {
+        let Some(destination) = self.destination.get() else {
             return Ok(());
         };
         let (writes, output) = (*lock(&self.writes), self.store.output);
@@ -121,34 +122,48 @@ impl<'a> QuotaForecast<'a> {
             }
             if quota.is_exceeded_by(writes.growth) {
                 output.note(&format!(
-                    "some uploads can exceed the quota of the {holder} until others have replaced longer objects. Repeat the command in that case"
+                    "some uploads can exceed the quota of the {holder} until others have replaced longer objects. If they fail, a second run copies them"
                 ));
             }
         }
-        if destination.is_account_hidden {
+        if let Some(permission) = destination.missing_permission {
             output.note(&format!(
-                "the quota of the account {} was not checked, because only operators can read it",
-                destination.account
+                "not all quotas were checked, because you lack the permission {permission}"
             ));
         }
         Ok(())
     }
 
-    fn look_up(&self, bucket: &str) -> Option<Destination> {
-        let of_bucket = self.store.look_up(routes::BucketUsage::new(bucket))?;
-        let account = of_bucket.account.clone();
-        let of_account = self.store.look_up(routes::AccountUsage::new(&account));
-        let is_account_hidden = of_account.is_none();
-        let mut limited = vec![(QuotaHolder::Bucket, of_bucket)];
-        limited.extend(of_account.map(|usage| (QuotaHolder::Account, usage)));
-        limited.retain(|(_, usage)| usage.quota.bytes.or(usage.quota.versions).is_some());
-        Some(Destination {
-            account,
-            // A bucket without versions gives back the most, so a refusal stays certain.
-            versioning: self.store.versioning(bucket).unwrap_or_default(),
-            limited,
-            is_account_hidden,
-        })
+    fn look_up(&self, bucket: &str) -> Destination {
+        let mut destination = Destination::default();
+        let Some(of_bucket) = self.store.look_up(routes::BucketUsage::new(bucket)) else {
+            // Other stores have no such route, and do not answer with the errors of Cairn's JSON API.
+            let path = routes::BucketUsage::new(bucket).target();
+            let response = self.store.send_at_most(1, "GET", &path, NO_HEADERS, &[]);
+            if response.is_ok_and(|one| one.status == 403 && one.json("/error").is_some()) {
+                destination.missing_permission = Some("cairn:ReadUsage");
+            }
+            return destination;
+        };
+        let of_account = self
+            .store
+            .look_up(routes::AccountUsage::new(&of_bucket.account));
+        destination.limited.push((QuotaHolder::Bucket, of_bucket));
+        match of_account {
+            Some(usage) => destination.limited.push((QuotaHolder::Account, usage)),
+            None => destination.missing_permission = Some("cairn.admin:ReadUsage"),
+        }
+        destination
+            .limited
+            .retain(|(_, usage)| usage.quota.bytes.or(usage.quota.versions).is_some());
+        if !destination.limited.is_empty() {
+            match self.store.versioning(bucket) {
+                Ok(versioning) => destination.versioning = versioning,
+                // A bucket without versions gives back the most, so a refusal stays certain.
+                Err(_) => destination.missing_permission = Some("s3:GetBucketVersioning"),
+            }
+        }
+        destination
     }
 
     /// Returns what the quotas charge for the version that a write replaces, if there is one.

@@ -300,7 +300,12 @@ impl<'a> ObjectUpload<'a> {
         let mut etag = old.etag.clone();
         if !self.run.wanted.are_those_of(&old.headers) {
             self.warn_of_resets(old);
-            if !self.run.is_dry {
+            if self.run.is_dry {
+                let source = WriteSource::Copy(self.object, None);
+                self.run
+                    .quota_forecast
+                    .plan_write(self.object, old.size, source);
+            } else {
                 etag = self.run.copy_onto_itself(self.object, old)?;
             }
             self.run.report("update", self.object);
