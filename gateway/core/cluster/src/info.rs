@@ -10,7 +10,7 @@ use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
-use super::{BuildInfo, CapacityInfo, ClockInfo, RepairInfo, capacity, codings, faults, survival};
+use super::{BuildInfo, CapacityInfo, RepairInfo, capacity, clock, codings, faults, survival};
 use crate::tolerance::{ToleranceFacts, ToleranceInfo};
 use crate::{ClusterControl, tuning};
 
@@ -206,7 +206,7 @@ impl ClusterInfo {
             frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
             is_unreleased: cluster.is_unreleased,
             encrypts: cluster.safeguards.as_ref().is_some_and(|set| set.encrypts),
-            clock_notice: ClockInfo::new(cluster, status).notice,
+            clock_notice: clock::describe(cluster, status).notice,
             faults: faults::all(cluster, status),
             audit: status.mark.as_ref().map(describe_audit),
             survival,

@@ -60,7 +60,6 @@ pub use build::BuildInfo;
 pub use capacity::CapacityInfo;
 pub use change_log::KeepChanges;
 pub use classes::ClassCoding;
-pub use clock::ClockInfo;
 pub use codings::{CodingChange, PlannedCoding, awaited};
 pub use info::{ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
 pub use leaving::{LeaveDisk, LoseNode};

@@ -132,7 +132,7 @@ impl Jobs {
                 ..submission
             };
             warning = known.kind.warning(service, &stored).await;
-            Position::first(service.cluster().cluster_clock().await?.time.millis())
+            Position::first(service.metadata_time().await?)
         };
         let dry_run = Arc::new(DryRun {
             data: prepared.data,

@@ -453,7 +453,7 @@ impl Kind for Recovery {
             return Step::onward(&Cursor::default(), Tally::default());
         };
         if cursor.began_ms == 0 {
-            cursor.began_ms = work.service.cluster().cluster_clock().await?.time.millis();
+            cursor.began_ms = work.service.metadata_time().await?;
             return Step::onward(&cursor, Tally::default());
         }
         let (specification, job) = (

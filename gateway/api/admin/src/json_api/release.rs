@@ -26,7 +26,7 @@ async fn answer(gateway: &AdminState) -> ApiResult<RestoreRelease> {
     let clock = gateway.service.cluster().cluster_clock().await?;
     let mut held = RestoreRelease {
         unreleased: gateway.service.path.views.is_unreleased().await?,
-        time: clock.time.to_iso8601(),
+        time: clock.time,
         ..RestoreRelease::default()
     };
     if held.unreleased {

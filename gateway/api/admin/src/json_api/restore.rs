@@ -24,7 +24,7 @@ pub(super) async fn restore(call: Call<routes::RestoreBucket>) -> ApiResult<Rest
     let to = as_of::parse_past(&to, now)?;
     let began = match began {
         Some(began) => as_of::parse(&began)?,
-        None => service.cluster().cluster_clock().await?.time,
+        None => Timestamp::from_millis(service.metadata_time().await?),
     };
     let bucket = BucketName::parse(&call.route.bucket)?;
     let request = BucketRequest::new(&call.origin, &bucket);
