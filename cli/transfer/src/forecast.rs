@@ -22,7 +22,7 @@ use crate::store::{DeletionTarget, NO_HEADERS};
 use crate::{ObjectName, RemoteStore, Result, TransferError, escaped, workers};
 
 /// The run can do without these answers, so it does not wait long for them.
-const ATTEMPTS: u32 = 2;
+pub(crate) const ATTEMPTS: u32 = 2;
 
 /// The reasons why a delete job would fail, by key and version.
 type JobFailures = BTreeMap<(String, Option<String>), String>;

@@ -2,13 +2,14 @@
 
 use std::sync::{Mutex, OnceLock};
 
-use cairn_api::route::Route as _;
+use cairn_api::route::Route;
 use cairn_api::routes;
 use cairn_api::usage::Usage;
 use cairn_model::quota::{Amount, QuotaHolder, QuotaUse};
 use cairn_world::lock;
 use serde::Deserialize;
 
+use crate::forecast::ATTEMPTS;
 use crate::store::NO_HEADERS;
 use crate::{BucketVersioning, ObjectName, RemoteStore, Result, TransferError};
 
@@ -34,8 +35,8 @@ struct Destination {
     versioning: BucketVersioning,
     /// The holders that have a quota.
     limited: Vec<(QuotaHolder, Usage)>,
-    /// The permission without which a quota cannot be checked.
-    missing_permission: Option<&'static str>,
+    /// Why a quota cannot be checked.
+    obstacle: Option<String>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -126,32 +127,29 @@ impl<'a> QuotaForecast<'a> {
                 ));
             }
         }
-        if let Some(permission) = destination.missing_permission {
-            output.note(&format!(
-                "not all quotas were checked, because you lack the permission {permission}"
-            ));
+        if let Some(obstacle) = &destination.obstacle {
+            output.note(&format!("not all quotas were checked, because {obstacle}"));
         }
         Ok(())
     }
 
     fn look_up(&self, bucket: &str) -> Destination {
         let mut destination = Destination::default();
-        let Some(of_bucket) = self.store.look_up(routes::BucketUsage::new(bucket)) else {
-            // Other stores have no such route, and do not answer with the errors of Cairn's JSON API.
-            let path = routes::BucketUsage::new(bucket).target();
-            let response = self.store.send_at_most(1, "GET", &path, NO_HEADERS, &[]);
-            if response.is_ok_and(|one| one.status == 403 && one.json("/error").is_some()) {
-                destination.missing_permission = Some("cairn:ReadUsage");
+        let of_bucket = match self.usage(routes::BucketUsage::new(bucket)) {
+            Ok(Some(usage)) => usage,
+            Ok(None) => return destination,
+            Err(error) => {
+                destination.obstacle = Some(obstacle(&error, "cairn:ReadUsage"));
+                return destination;
             }
-            return destination;
         };
-        let of_account = self
-            .store
-            .look_up(routes::AccountUsage::new(&of_bucket.account));
+        let of_account = self.usage(routes::AccountUsage::new(&of_bucket.account));
         destination.limited.push((QuotaHolder::Bucket, of_bucket));
         match of_account {
-            Some(usage) => destination.limited.push((QuotaHolder::Account, usage)),
-            None => destination.missing_permission = Some("cairn.admin:ReadUsage"),
+            Ok(usage) => destination
+                .limited
+                .extend(usage.map(|usage| (QuotaHolder::Account, usage))),
+            Err(error) => destination.obstacle = Some(obstacle(&error, "cairn.admin:ReadUsage")),
         }
         destination
             .limited
@@ -160,10 +158,23 @@ impl<'a> QuotaForecast<'a> {
             match self.store.versioning(bucket) {
                 Ok(versioning) => destination.versioning = versioning,
                 // A bucket without versions gives back the most, so a refusal stays certain.
-                Err(_) => destination.missing_permission = Some("s3:GetBucketVersioning"),
+                Err(error) => {
+                    destination.obstacle = Some(obstacle(&error, "s3:GetBucketVersioning"))
+                }
             }
         }
         destination
+    }
+
+    /// Returns `None` if the bucket does not exist, or if the store is not Cairn.
+    fn usage(&self, route: impl Route<Response = Usage>) -> Result<Option<Usage>> {
+        let response =
+            self.store
+                .send_at_most(ATTEMPTS, "GET", &route.target(), NO_HEADERS, &[])?;
+        if response.status != 404 && response.json("/error").is_some() {
+            return Err(response.refusal());
+        }
+        Ok(serde_json::from_slice(&response.body).ok())
     }
 
     /// Returns what the quotas charge for the version that a write replaces, if there is one.
@@ -203,6 +214,14 @@ impl<'a> QuotaForecast<'a> {
         listing.map_or(0, |AnnotationListing { annotations }| {
             annotations.entries.iter().map(|entry| entry.size).sum()
         })
+    }
+}
+
+fn obstacle(error: &TransferError, permission: &str) -> String {
+    if error.is_denied() {
+        format!("you lack the permission {permission}")
+    } else {
+        format!("a request has failed: {error}")
     }
 }
 
