@@ -82,48 +82,46 @@ fn a_dry_run_of_a_copy_agrees_with_the_copy_about_quotas() {
 }
 
 #[test]
-fn a_dry_run_says_that_it_cannot_read_the_quota_of_an_account() {
+fn every_user_who_may_upload_gets_the_same_result_from_a_dry_run() {
     let site = Site::new(1);
     let server = site.start();
-    let (access_key, secret_key) = ("acme-key", "acme-secret");
-    let keys = ["--access-key", access_key, "--secret-key", secret_key];
-    must_run(server.admin(&["user", "add", "acme"]).args(keys));
-    let as_acme = |name, words: &[&str]| {
+    let admin = |words: &str| must_run(&mut server.admin(&words.split(' ').collect::<Vec<_>>()));
+    let command = |user: &str, name, words: &[&str]| {
         let mut command = server.command(name, words);
-        command.env("CAIRN_ROOT_ACCESS_KEY", access_key);
-        must_run_and_say(command.env("CAIRN_ROOT_SECRET_KEY", secret_key))
+        command.env("CAIRN_ROOT_ACCESS_KEY", user);
+        command.env("CAIRN_ROOT_SECRET_KEY", "long-secret");
+        command
     };
+    admin("user add acme --access-key acme --secret-key long-secret");
+    for user in ["readwrite", "writeonly"] {
+        admin(&format!(
+            "user add {user} --account acme --access-key {user} --secret-key long-secret"
+        ));
+        admin(&format!(
+            "policy attach {user} --user {user} --account acme"
+        ));
+    }
+    must_run(&mut command("acme", "mb", &["s3://acme"]));
     let file = site.home().join("file");
-    std::fs::write(&file, "text").unwrap();
-    as_acme("mb", &["s3://acme"]);
-    let copy = [file.to_str().unwrap(), "s3://acme/a", "--dry-run"];
-    let said = as_acme("cp", &copy);
-    assert!(
-        said.contains(
-            "not all quotas were checked, because you lack the permission cairn.admin:ReadUsage"
-        ),
-        "{said}"
-    );
+    let file = file.to_str().unwrap();
 
-    // This user may only write.
-    let keys = ["--access-key", "writer", "--secret-key", "writer-secret"];
-    must_run(
-        server
-            .admin(&["user", "add", "writer", "--account", "acme"])
-            .args(keys),
-    );
-    must_run(&mut server.admin(&[
-        "policy",
-        "attach",
-        "writeonly",
-        "--user",
-        "writer",
-        "--account",
-        "acme",
-    ]));
-    let mut command = server.command("cp", &copy);
-    command.env("CAIRN_ROOT_ACCESS_KEY", "writer");
-    let said = must_run_and_say(command.env("CAIRN_ROOT_SECRET_KEY", "writer-secret"));
-    assert!(said.contains("the permission cairn:ReadUsage"), "{said}");
+    // The last column is the outcome, and each upload has 100 bytes.
+    let cases = [
+        ("acme", 99, "a", false),
+        ("acme", 100, "a", true),
+        ("readwrite", 199, "b", false),
+        ("readwrite", 100, "a", true),
+        ("writeonly", 199, "b", false),
+        ("writeonly", 200, "b", true),
+    ];
+    for (byte, (user, quota, key, fits)) in (1..).zip(cases) {
+        std::fs::write(file, [byte; 100]).unwrap();
+        admin(&format!("user quota acme --bytes {quota}"));
+        for options in [&["--dry-run"][..], &[]] {
+            let mut copy = command(user, "cp", &[file, &format!("s3://acme/{key}")]);
+            let output = copy.args(options).output().unwrap();
+            assert_eq!(output.status.success(), fits, "{copy:?}: {output:?}");
+        }
+    }
     server.stop();
 }

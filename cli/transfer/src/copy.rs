@@ -3,6 +3,7 @@
 use cairn_model::limits::{PARTS_MAX, PUT_LEN_MAX};
 
 use crate::attributes::{ENCRYPTION, STORAGE_CLASS, TAG_COUNT};
+use crate::forecast::check_allowed;
 use crate::head::ObjectHead;
 use crate::plain::{MultipartUpload, OldObject, written_etag};
 use crate::quota_forecast::WriteSource;
@@ -114,14 +115,18 @@ impl TransferRun<'_> {
         let mut headers = writer.headers_of_copy(&source.headers, &old, &to.bucket)?;
         let naming = self.source_headers(from.path_of_version(version_id), source);
         if self.is_dry {
+            let permissions = writer.forecast.permissions("s3:PutObject", to);
             // A policy can demand headers, which the question cannot name.
             if self.wanted.headers.is_empty()
                 && !headers.keys().any(|name| name.starts_with(ENCRYPTION))
             {
-                writer.forecast.check_permission("s3:PutObject", to)?;
+                check_allowed("s3:PutObject", permissions.as_ref())?;
             }
-            self.quota_forecast
-                .plan_write(to, source.size, WriteSource::Copy(from, version_id));
+            self.quota_forecast.plan_write(
+                permissions,
+                source.size,
+                WriteSource::Copy(from, version_id),
+            );
         } else if source.size > PUT_LEN_MAX {
             if source.headers.contains_key(TAG_COUNT) {
                 headers.insert("x-amz-tagging".into(), writer.tags(from, version_id)?);

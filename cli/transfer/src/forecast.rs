@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cairn_api::caller::PermissionQuestion;
+use cairn_api::caller::{PermissionQuestion, Permissions};
 use cairn_api::jobs::{DryRun, PlannedAction};
 use cairn_api::route::{NoContent, Route};
 use cairn_api::routes;
@@ -22,10 +22,19 @@ use crate::store::{DeletionTarget, NO_HEADERS};
 use crate::{ObjectName, RemoteStore, Result, TransferError, escaped, workers};
 
 /// The run can do without these answers, so it does not wait long for them.
-pub(crate) const ATTEMPTS: u32 = 2;
+const ATTEMPTS: u32 = 2;
 
 /// The reasons why a delete job would fail, by key and version.
 type JobFailures = BTreeMap<(String, Option<String>), String>;
+
+/// Fails if the response to a question about this action denies it.
+pub(crate) fn check_allowed(action: &str, permissions: Option<&Permissions>) -> Result<()> {
+    if permissions.is_some_and(|told| told.allowed.is_empty() && told.upload_headers.is_empty()) {
+        let why = format!("you lack the permission {action}");
+        return Err(TransferError::new("AccessDenied", why));
+    }
+    Ok(())
+}
 
 /// What a dry run has learnt so far.
 pub(crate) struct Forecast<'a> {
@@ -133,11 +142,10 @@ impl<'a> Forecast<'a> {
         }
     }
 
-    /// Fails if the store says that it denies an action on an object, or on a bucket if the key is empty.
-    pub(crate) fn check_permission(&self, action: &str, object: &ObjectName) -> Result<()> {
-        let is_unknown = &self.lacks_permissions;
-        if is_unknown.load(Ordering::Relaxed) {
-            return Ok(());
+    /// Asks about an action on an object, or on a bucket if the key is empty. Returns `None` if the store does not tell.
+    pub(crate) fn permissions(&self, action: &str, object: &ObjectName) -> Option<Permissions> {
+        if self.lacks_permissions.load(Ordering::Relaxed) {
+            return None;
         }
         let question = PermissionQuestion {
             actions: vec![action.to_owned()],
@@ -145,15 +153,16 @@ impl<'a> Forecast<'a> {
             key: Some(object.key.clone()).filter(|key| !key.is_empty()),
             resource: None,
         };
-        match self.store.ask(routes::Permissions, &question) {
-            Some(answer) if answer.allowed.is_empty() && answer.upload_headers.is_empty() => {
-                let why = format!("you lack the permission {action}");
-                return Err(TransferError::new("AccessDenied", why));
-            }
-            Some(_) => {}
-            None => is_unknown.store(true, Ordering::Relaxed),
+        let permissions = self.store.ask(routes::Permissions, &question);
+        if permissions.is_none() {
+            self.lacks_permissions.store(true, Ordering::Relaxed);
         }
-        Ok(())
+        permissions
+    }
+
+    /// Fails if the store says that it denies an action.
+    pub(crate) fn check_permission(&self, action: &str, object: &ObjectName) -> Result<()> {
+        check_allowed(action, self.permissions(action, object).as_ref())
     }
 
     /// Returns for each target why the store would refuse to delete it.

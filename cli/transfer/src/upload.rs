@@ -21,6 +21,7 @@ use crate::attributes::{CONTENT_TYPE, ENCRYPTION, METADATA, TAG_COUNT};
 use crate::comparison::{ComparedStream, ContentComparison, USUAL_PARTS_MIB};
 use crate::equal_files::EqualFile;
 use crate::files::{OpenFile, about};
+use crate::forecast::check_allowed;
 use crate::head::ObjectHead;
 use crate::listing::{ChunkList, ChunkObstacle, ObjectPiece};
 use crate::plain::{OldObject, PART_LEN};
@@ -266,11 +267,10 @@ impl<'a> ObjectUpload<'a> {
         if self.is_old_unreadable() && self.old.as_ref().is_some_and(|old| old.size == size) {
             return Ok(());
         }
+        let permissions = self.run.forecast.permissions("s3:PutObject", self.object);
         // A policy can demand headers, which the question cannot name.
         if !self.has_headers_of_s3() {
-            self.run
-                .forecast
-                .check_permission("s3:PutObject", self.object)?;
+            check_allowed("s3:PutObject", permissions.as_ref())?;
         }
         let source = if size > SMALL_LEN_MAX {
             WriteSource::Chunks
@@ -279,7 +279,7 @@ impl<'a> ObjectUpload<'a> {
         };
         self.run
             .quota_forecast
-            .plan_write(self.object, size, source);
+            .plan_write(permissions, size, source);
         Ok(())
     }
 
@@ -301,10 +301,11 @@ impl<'a> ObjectUpload<'a> {
         if !self.run.wanted.are_those_of(&old.headers) {
             self.warn_of_resets(old);
             if self.run.is_dry {
+                let permissions = self.run.forecast.permissions("s3:PutObject", self.object);
                 let source = WriteSource::Copy(self.object, None);
                 self.run
                     .quota_forecast
-                    .plan_write(self.object, old.size, source);
+                    .plan_write(permissions, old.size, source);
             } else {
                 etag = self.run.copy_onto_itself(self.object, old)?;
             }

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::usage::UploadRoom;
+
 /// The identity that has signed a request.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Caller {
@@ -82,4 +84,7 @@ pub struct Permissions {
     /// `If-None-Match`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub upload_headers: BTreeMap<String, String>,
+    /// What the quotas still allow, if the caller may upload to the key and the bucket or its account has a quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upload_room: Option<UploadRoom>,
 }

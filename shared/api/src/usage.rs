@@ -27,6 +27,20 @@ pub struct Quota {
     pub versions: Option<u64>,
 }
 
+/// What the quotas still allow for an upload to a key.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct UploadRoom {
+    /// What the quota of the bucket still allows.
+    pub bucket: Quota,
+    /// What the quota of the account still allows, before `leased_bytes` is subtracted.
+    pub account: Quota,
+    /// The length of the chunks of the account that belong to no object.
+    pub leased_bytes: u64,
+    /// The bytes that the upload frees by replacing a version. Null if it replaces none, or if the caller may neither read nor
+    /// list the object.
+    pub replaced_bytes: Option<u64>,
+}
+
 /// What a bucket or an account contains.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Usage {

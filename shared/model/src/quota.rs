@@ -52,16 +52,36 @@ pub struct QuotaUse {
     pub leased_bytes: u64,
 }
 
-impl QuotaUse {
+/// What a quota still allows. `None` is not limited.
+#[derive(Clone, Copy, Debug)]
+pub struct QuotaRoom {
+    pub bytes: Option<u64>,
+    pub versions: Option<u64>,
+}
+
+impl QuotaRoom {
     /// Returns whether a write that adds `growth` exceeds the quota. A quantity that does not grow never does, so objects can
     /// be replaced and deleted after a quota was lowered.
     pub fn is_exceeded_by(self, growth: Amount) -> bool {
-        let exceeds = |used: u64, added: u64, limit: u64| {
-            added > 0 && limit != 0 && used.saturating_add(added) > limit
-        };
+        self.bytes.is_some_and(|room| growth.bytes > room)
+            || self.versions.is_some_and(|room| growth.versions > room)
+    }
+}
+
+impl QuotaUse {
+    /// Returns what the quota still allows.
+    pub fn room(self) -> QuotaRoom {
+        let room = |limit: u64, used| (limit != 0).then(|| limit.saturating_sub(used));
         let used_bytes = self.stored.bytes.saturating_add(self.leased_bytes);
-        exceeds(used_bytes, growth.bytes, self.quota.bytes)
-            || exceeds(self.stored.versions, growth.versions, self.quota.versions)
+        QuotaRoom {
+            bytes: room(self.quota.bytes, used_bytes),
+            versions: room(self.quota.versions, self.stored.versions),
+        }
+    }
+
+    /// Returns whether a write that adds `growth` exceeds the quota.
+    pub fn is_exceeded_by(self, growth: Amount) -> bool {
+        self.room().is_exceeded_by(growth)
     }
 
     /// Raises the quota by the length of a version that new chunks are going to replace.

@@ -102,16 +102,21 @@ impl FakeBucket {
                     "s3:PutObject" => &self.denied,
                     _ => &self.locked,
                 };
-                if refused.contains(question["key"].as_str().unwrap()) {
+                let key = question["key"].as_str().unwrap();
+                let room = self.quota.map(|quota| {
+                    json!({
+                        "bucket": {},
+                        "account": { "bytes": quota.saturating_sub(self.used()) },
+                        "leased_bytes": self.leased,
+                        "replaced_bytes": self.objects.get(key).map(Vec::len),
+                    })
+                });
+                if refused.contains(key) {
                     json!({ "allowed": [] })
                 } else {
-                    json!({ "allowed": question["actions"] })
+                    json!({ "allowed": question["actions"], "upload_room": room })
                 }
             }
-            "/v1/buckets/bucket/usage" | "/v1/accounts/root/usage" if self.foresees => json!({
-                "name": BUCKET, "account": "root", "objects": 0, "versions": 0, "delete_markers": 0,
-                "bytes": self.used(), "leased_bytes": self.leased, "quota": { "bytes": self.quota }, "counting": false,
-            }),
             _ => return None,
         };
         Some(answer(200, document.to_string()))

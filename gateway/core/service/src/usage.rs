@@ -6,11 +6,11 @@
 use std::cmp::Reverse;
 
 use bytes::Bytes;
-use cairn_api::usage::{Quota, Usage, UsagePage};
+use cairn_api::usage::{Quota, UploadRoom, Usage, UsagePage};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::quota::{Amount, QuotaHolder, QuotaUse};
+use cairn_model::quota::{Amount, QuotaHolder, QuotaRoom, QuotaUse};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -321,6 +321,31 @@ impl Service {
         planned.bytes = planned.bytes.saturating_add(growth.bytes);
         planned.versions = planned.versions.saturating_add(growth.versions);
         Ok(())
+    }
+
+    /// Returns what the quotas still allow, unless there are none. `replaced` is a key whose object the caller may see.
+    #[boxed]
+    pub async fn upload_room(
+        &self,
+        access: &BucketAccess,
+        replaced: Option<&ObjectKey>,
+    ) -> Result<Option<UploadRoom>, S3Error> {
+        let bucket = access.bucket();
+        let Some(mut quotas) = self.quotas(bucket).await? else {
+            return Ok(None);
+        };
+        let replaced = match replaced.map(|key| key.as_str().as_bytes()) {
+            Some(key) => self.replaced_version(bucket, key).await?,
+            None => None,
+        };
+        let leased_bytes = std::mem::take(&mut quotas.account.leased_bytes);
+        let shown = |QuotaRoom { bytes, versions }| Quota { bytes, versions };
+        Ok(Some(UploadRoom {
+            bucket: shown(quotas.bucket.room()),
+            account: shown(quotas.account.room()),
+            leased_bytes,
+            replaced_bytes: replaced.as_ref().map(charged_length),
+        }))
     }
 
     /// Returns the quotas of a bucket and of its account, unless neither has one.

@@ -6,6 +6,7 @@ use cairn_api::caller::{
     Caller, PermissionQuestion, Permissions, Person, UsableBucket, UsableBuckets,
 };
 use cairn_api::routes;
+use cairn_api::usage::UploadRoom;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_model::limits::LIST_BUCKETS_MAX;
 use cairn_policy::Resource;
@@ -123,6 +124,25 @@ impl Place {
         }
         Ok(headers)
     }
+
+    /// Returns what the quotas still allow. A caller who may only upload does not learn which objects exist.
+    async fn upload_room(
+        &self,
+        service: &Service,
+        origin: &Origin,
+    ) -> Result<Option<UploadRoom>, S3Error> {
+        let Self::Bucket(access, Some(key)) = self else {
+            return Ok(None);
+        };
+        let sees_object = self.allows(service, origin, "s3:GetObject").await?
+            || service
+                .check_named(access, "s3:ListBucket", None)
+                .await
+                .is_ok();
+        service
+            .upload_room(access, sees_object.then_some(key))
+            .await
+    }
 }
 
 pub(super) async fn show(call: Call<routes::Caller>) -> ApiResult<Caller> {
@@ -221,6 +241,10 @@ pub(super) async fn permissions(call: Call<routes::Permissions>) -> ApiResult<Pe
         } else if action == "s3:PutObject" {
             permissions.upload_headers = place.upload_headers(service).await?;
         }
+    }
+    let mut allowed = permissions.allowed.iter();
+    if allowed.any(|action| action == "s3:PutObject") || !permissions.upload_headers.is_empty() {
+        permissions.upload_room = place.upload_room(service, &call.origin).await?;
     }
     Ok(permissions)
 }
