@@ -17,8 +17,6 @@ use super::asked::Asked;
 use crate::call::Call;
 use crate::state::AppState;
 
-const SESSION_TOKEN: &str = "x-amz-security-token";
-
 /// How a reader has proven who it is.
 enum Credentials {
     /// The access key that signed the request, and the session token of temporary credentials.
@@ -210,11 +208,6 @@ async fn everything(
     service.all_changes(start).await
 }
 
-/// Returns the session token, which is a header or a parameter of the URL.
 fn session_token(head: &Head) -> Option<String> {
-    let header = head.header(SESSION_TOKEN).ok().flatten();
-    let mut parameters = head.query().pairs();
-    let parameter = parameters.find(|(name, _)| name.eq_ignore_ascii_case(SESSION_TOKEN));
-    let token = header.or(parameter.map(|(_, value)| value));
-    token.map(str::to_owned)
+    head.session_token().ok().flatten().map(str::to_owned)
 }

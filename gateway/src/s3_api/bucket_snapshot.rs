@@ -69,7 +69,7 @@ fn check_no_settings(call: &Call, document: &[u8]) -> Result<(), S3Error> {
         || head.header("x-amz-object-ownership")?.is_some()
         || head
             .header("x-amz-acl")?
-            .is_some_and(|acl| !matches!(acl, "" | "private"))
+            .is_some_and(|acl| acl != "private")
         || head
             .headers()
             .keys()

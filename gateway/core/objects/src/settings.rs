@@ -222,11 +222,11 @@ fn parse<T: DeserializeOwned>(number: u32, json: &[u8]) -> Result<T, Unreadable>
     })
 }
 
-/// The namespace of a root element, which is not stored.
+/// An element that is accepted, but not stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Namespace;
+struct Discarded;
 
-impl<'de> Deserialize<'de> for Namespace {
+impl<'de> Deserialize<'de> for Discarded {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         IgnoredAny::deserialize(deserializer).map(|_| Self)
     }

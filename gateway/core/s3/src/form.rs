@@ -27,7 +27,7 @@ pub use reader::FormReader;
 
 use crate::api::object_tagging;
 use crate::error::S3Error;
-use crate::head::{Head, single};
+use crate::head::{Head, is_unset, single};
 use crate::minio;
 use crate::object_headers::tags;
 use crate::op::Op;
@@ -93,6 +93,9 @@ pub struct Form {
 impl Form {
     /// Adds a field. The values of fields with the same name are joined with commas, as on AWS.
     fn add(&mut self, name: String, value: &str) -> Result<(), S3Error> {
+        if header(&name.to_ascii_lowercase()).is_some_and(|header| is_unset(header, value)) {
+            return Ok(());
+        }
         let is_same = |(known, _): &&mut (String, String)| known.eq_ignore_ascii_case(&name);
         if let Some((_, known)) = self.fields.iter_mut().find(is_same) {
             known.push(',');

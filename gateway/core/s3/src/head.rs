@@ -32,6 +32,24 @@ pub struct Head {
     names: u128,
 }
 
+pub(crate) const SESSION_TOKEN: &str = "x-amz-security-token";
+
+/// The options that clients send as an empty header if they are not set. An empty copy source, key, condition or checksum
+/// stays an error, because ignoring it would change what the request does.
+const UNSET_IF_EMPTY: [&str; 6] = [
+    "x-amz-acl",
+    "x-amz-expected-bucket-owner",
+    "x-amz-request-payer",
+    SESSION_TOKEN,
+    "x-amz-source-expected-bucket-owner",
+    "x-amz-storage-class",
+];
+
+/// Returns whether a header with this value means the same as no header. The name must be in lower case.
+pub(crate) fn is_unset(name: &str, value: &str) -> bool {
+    value.trim_ascii().is_empty() && UNSET_IF_EMPTY.contains(&name)
+}
+
 /// Returns the bit that stands for a header name. Different names can have the same bit.
 #[inline]
 fn name_bit(name: &str) -> u128 {
@@ -173,7 +191,7 @@ impl Head {
         self.hoisted.contains(name)
     }
 
-    /// Returns the value of a header. The name must be in lower case.
+    /// Returns the value of a header, unless it is an empty option. The name must be in lower case.
     ///
     /// # Errors
     /// `InvalidArgument` if the header is repeated or is not visible ASCII.
@@ -182,7 +200,22 @@ impl Head {
         if self.names & name_bit(name) == 0 {
             return Ok(None);
         }
-        single(&self.headers, name)
+        Ok(single(&self.headers, name)?.filter(|value| !is_unset(name, value)))
+    }
+
+    /// Returns the session token of temporary credentials, which is a header or a query parameter. Both
+    /// are part of what the client signed.
+    pub fn session_token(&self) -> Result<Option<&str>, S3Error> {
+        let header = self.header(SESSION_TOKEN)?;
+        let parameter = self.query.pairs().find(|(name, token)| {
+            name.eq_ignore_ascii_case(SESSION_TOKEN) && !is_unset(SESSION_TOKEN, token)
+        });
+        match (header, parameter) {
+            (Some(header), Some((_, parameter))) if header != parameter => {
+                Err(S3Error::new(Code::InvalidToken))
+            }
+            (header, parameter) => Ok(header.or(parameter.map(|(_, token)| token))),
+        }
     }
 
     /// Returns whether the name of a header begins with one of these texts, which are in lower case. Most requests have

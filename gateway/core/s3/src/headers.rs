@@ -61,7 +61,9 @@ pub fn check(head: &Head) -> Result<Demands, S3Error> {
                 demands.expected_bucket_owner = head.header(name)?.map(str::to_owned);
             }
             Rule::Already(values, others, code) => {
-                check_value(name, value(head, name)?, values, others, *code)?;
+                if let Some(value) = head.header(name)? {
+                    check_value(name, value, values, others, *code)?;
+                }
             }
         }
     }

@@ -82,10 +82,7 @@ fn credentials(caller: &Caller) -> Result<Credentials, S3Error> {
     Ok(Credentials {
         access_key: signature.access_key().to_owned(),
         secret: caller.origin.user.secret.clone(),
-        session_token: caller
-            .head
-            .header("x-amz-security-token")?
-            .map(str::to_owned),
+        session_token: caller.head.session_token()?.map(str::to_owned),
         region: caller.service().region.clone(),
     })
 }

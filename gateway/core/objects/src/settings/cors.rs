@@ -6,7 +6,7 @@
 use cairn_model::limits::{CORS_ID_LEN_MAX, CORS_RULES_MAX, HEADERS_COUNT_MAX};
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Namespace, malformed, trim};
+use super::{Check, malformed, trim};
 use crate::error::{Code, S3Error};
 
 const METHODS: [&str; 5] = ["GET", "PUT", "POST", "DELETE", "HEAD"];
@@ -15,8 +15,6 @@ const METHODS: [&str; 5] = ["GET", "PUT", "POST", "DELETE", "HEAD"];
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cors {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     /// The rules, at least one.
     #[serde(rename = "CORSRule")]
     pub rules: Vec<CorsRule>,
@@ -189,11 +187,7 @@ impl Cors {
             origins,
             ..CorsRule::default()
         };
-        Self {
-            xmlns: Namespace,
-            rules: vec![rule],
-        }
-        .checked()
+        Self { rules: vec![rule] }.checked()
     }
 
     /// Returns the first rule that allows a request.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Namespace};
+use super::Check;
 use crate::error::S3Error;
 use crate::storage_class::{self, STANDARD};
 
@@ -10,8 +10,6 @@ use crate::storage_class::{self, STANDARD};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DefaultStorageClass {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     /// The name of the class.
     #[serde(rename = "DefaultStorageClass")]
     pub class: String,
@@ -20,7 +18,6 @@ pub struct DefaultStorageClass {
 impl Default for DefaultStorageClass {
     fn default() -> Self {
         Self {
-            xmlns: Namespace,
             class: STANDARD.to_owned(),
         }
     }

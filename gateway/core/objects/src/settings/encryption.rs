@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Namespace, malformed};
+use super::{Check, malformed};
 use crate::encryption::{EncryptionContext, KmsRequest, RequestedEncryption, kms_key_id};
 use crate::error::S3Error;
 
@@ -10,8 +10,6 @@ use crate::error::S3Error;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BucketEncryption {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     /// The only rule.
     #[serde(rename = "Rule")]
     pub rule: EncryptionRule,

@@ -5,7 +5,7 @@
 use cairn_model::limits::{INVENTORY_ID_LEN_MAX, INVENTORY_PREFIX_LEN_MAX, KEY_LEN_MAX};
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Document, Namespace, malformed};
+use super::{Check, Document, malformed};
 use crate::encryption::{KmsRequest, RequestedEncryption, kms_key_id};
 use crate::error::{Code, S3Error};
 use crate::names::BucketName;
@@ -59,8 +59,6 @@ pub struct Inventory {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InventoryConfiguration {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     #[serde(rename = "Destination")]
     destination: Destination,
     #[serde(rename = "Filter", default, skip_serializing_if = "Option::is_none")]

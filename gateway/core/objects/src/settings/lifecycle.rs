@@ -15,7 +15,7 @@ use self::actions::{
     AbortUploads, Expiration, NoncurrentExpiration, NoncurrentTransition, Transition,
 };
 use self::filter::Filter;
-use super::{Check, Namespace, check_length, malformed};
+use super::{Check, check_length, malformed};
 use crate::error::{Code, S3Error};
 use crate::lifecycle::{Action, Rules, Subject};
 
@@ -28,8 +28,6 @@ const ALL_CLASSES: &str = "all_storage_classes_128K";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Lifecycle {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     #[serde(rename = "Rule", default)]
     rules: Vec<LifecycleRule>,
     /// A header of requests and responses, and no element of the document.

@@ -8,7 +8,7 @@
 use cairn_model::limits::{GRANTS_MAX, LOG_PREFIX_LEN_MAX};
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Namespace, malformed};
+use super::{Check, Discarded, malformed};
 use crate::Timestamp;
 use crate::error::{Code, S3Error};
 use crate::names::BucketName;
@@ -23,8 +23,6 @@ const PERMISSIONS: [&str; 3] = ["FULL_CONTROL", "READ", "WRITE"];
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BucketLogging {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     /// Where the logs go.
     #[serde(
         rename = "LoggingEnabled",
@@ -79,14 +77,10 @@ pub struct LogGrant {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Grantee {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
-    #[serde(rename = "@xmlns:xsi", default, skip_serializing)]
-    xsi: Namespace,
     #[serde(rename = "@type", default, skip_serializing_if = "Option::is_none")]
     kind: Option<String>,
     #[serde(rename = "DisplayName", default, skip_serializing)]
-    display_name: Namespace,
+    display_name: Discarded,
     #[serde(
         rename = "EmailAddress",
         default,

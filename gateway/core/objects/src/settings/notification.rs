@@ -14,7 +14,7 @@ use cairn_model::limits::{
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Check, Namespace, malformed};
+use super::{Check, malformed};
 use crate::error::{Code, S3Error};
 
 /// Events of AWS that belong to features that this server does not have.
@@ -24,6 +24,13 @@ const OTHER_EVENTS: [&str; 4] = [
     "ReducedRedundancyLostObject",
     "Replication:OperationNotTracked",
 ];
+
+/// The message of AWS for rules that overlap.
+const OVERLAP: &str = "Configuration is ambiguously defined. Cannot have overlapping suffixes in two rules if the \
+                       prefixes are overlapping for the same event type.";
+/// `mc event add --ignore-existing` reports success if it finds this text, so only an exact repetition of a rule may get it.
+const REPETITION: &str = "An object key name filtering rule defined with overlapping prefixes, overlapping suffixes, or \
+                          overlapping combinations of prefixes and suffixes for the same event types.";
 
 /// The maximum number of characters of an event in a message.
 const SHOWN_EVENT_LEN_MAX: usize = 100;
@@ -181,8 +188,6 @@ pub fn encoded_key(key: &str) -> String {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Notification {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     #[serde(
         rename = "CloudFunctionConfiguration",
         default,
@@ -383,19 +388,21 @@ impl Notification {
         let mut others = rules.as_slice();
         while let Some((rule, rest)) = others.split_first() {
             others = rest;
-            if others.iter().any(|other| rule.overlaps(other)) {
-                return invalid(
-                    "Configuration is ambiguously defined. Cannot have overlapping suffixes in two rules if the \
-                     prefixes are overlapping for the same event type.",
-                );
+            match others.iter().find(|other| rule.overlaps(other)) {
+                Some(other) if other == rule => return invalid(format!("{OVERLAP} {REPETITION}")),
+                Some(_) => return invalid(OVERLAP),
+                None => {}
             }
         }
         Ok(())
     }
 }
 
-/// What a rule selects.
+/// What a rule selects, and for which target.
+#[derive(PartialEq, Eq)]
 struct Selected<'r> {
+    /// `NAME:TYPE`, which all forms of the target's ARN have in common.
+    target: &'r str,
     events: u32,
     prefix: &'r str,
     suffix: &'r str,
@@ -404,6 +411,7 @@ struct Selected<'r> {
 impl<'r> Selected<'r> {
     fn of(rule: &'r NotificationRule) -> Self {
         Self {
+            target: rule.target().splitn(5, ':').last().unwrap_or_default(),
             events: rule.events.selected,
             prefix: rule.filter(PREFIX),
             suffix: rule.filter(SUFFIX),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Namespace, malformed};
+use super::{Check, malformed};
 use crate::error::S3Error;
 
 /// The value without access control lists. It is the default of AWS.
@@ -15,8 +15,6 @@ const VALUES: [&str; 3] = [ENFORCED, PREFERRED, "ObjectWriter"];
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OwnershipControls {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     /// The only rule.
     #[serde(rename = "Rule")]
     pub rule: OwnershipRule,

@@ -2,15 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Namespace, malformed};
+use super::{Check, malformed};
 use crate::error::S3Error;
 
 /// The public access block of a bucket. A flag that the client does not send is off.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PublicAccessBlock {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     /// Whether requests that set a public access control list fail.
     #[serde(rename = "BlockPublicAcls", default)]
     pub block_acls: String,
@@ -31,7 +29,6 @@ impl PublicAccessBlock {
     pub fn of_everything() -> Self {
         let on = || "true".to_owned();
         Self {
-            xmlns: Namespace,
             block_acls: on(),
             block_policy: on(),
             ignore_acls: on(),

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use self::elements::{Criteria, Destination, Filter, Switch, is_on};
-use super::{Namespace, Tag};
+use super::Tag;
 
 /// What the ARN of a bucket begins with.
 const ARN: &str = "arn:aws:s3:::";
@@ -23,8 +23,6 @@ const ARN: &str = "arn:aws:s3:::";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Replication {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     /// Every client has to send it. The credentials of the target take its place.
     #[serde(rename = "Role", default)]
     role: String,

@@ -5,15 +5,13 @@ use std::collections::BTreeSet;
 use cairn_model::limits::{BUCKET_TAGS_MAX, TAG_KEY_LEN_MAX, TAG_VALUE_LEN_MAX};
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Namespace};
+use super::Check;
 use crate::error::{Code, S3Error};
 
 /// The tags of a bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tagging {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     /// The tags. A document without the element has none.
     #[serde(rename = "TagSet", default)]
     pub set: TagSet,

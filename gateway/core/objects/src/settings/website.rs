@@ -8,7 +8,7 @@
 use cairn_model::limits::{KEY_LEN_MAX, WEBSITE_RULES_MAX};
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Namespace, malformed};
+use super::{Check, malformed};
 use crate::error::{Code, S3Error};
 
 /// The status of a redirection without a code.
@@ -18,8 +18,6 @@ const MOVED_PERMANENTLY: u16 = 301;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Website {
-    #[serde(rename = "@xmlns", default, skip_serializing)]
-    xmlns: Namespace,
     #[serde(
         rename = "ErrorDocument",
         default,

@@ -25,8 +25,6 @@ pub enum Status {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Configuration {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Status")]
     status: Option<String>,
     #[serde(rename = "MfaDelete")]

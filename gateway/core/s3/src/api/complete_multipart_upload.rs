@@ -82,8 +82,6 @@ fn object_size(head: &Head) -> Result<Option<u64>, S3Error> {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Document {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Part", default)]
     parts: Vec<Part>,
 }

@@ -69,8 +69,6 @@ pub fn stored() -> Response {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RequestPaymentConfiguration {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Payer")]
     payer: String,
 }

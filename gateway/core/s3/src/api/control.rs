@@ -146,8 +146,6 @@ fn fit(pattern: &str, path: &[&str]) -> Option<usize> {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TagResourceRequest {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Tags")]
     tags: Tags,
 }

@@ -26,8 +26,6 @@ pub struct CreateBucket {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CreateBucketConfiguration {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "LocationConstraint")]
     location: Option<String>,
     #[serde(rename = "Tags")]

@@ -39,8 +39,6 @@ pub struct ObjectToDelete {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Delete {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Object", default)]
     objects: Vec<Object>,
     #[serde(rename = "Quiet")]

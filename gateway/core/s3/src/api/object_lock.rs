@@ -23,8 +23,6 @@ const BYPASS: &str = "x-amz-bypass-governance-retention";
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ObjectLockConfiguration {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "ObjectLockEnabled")]
     enabled: String,
     #[serde(rename = "Rule")]
@@ -54,8 +52,6 @@ struct RuleRetention {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ObjectRetention {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Mode")]
     mode: Option<String>,
     #[serde(rename = "RetainUntilDate")]
@@ -69,8 +65,6 @@ struct ObjectRetention {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct LegalHold {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Status")]
     status: String,
 }

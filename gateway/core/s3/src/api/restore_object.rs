@@ -16,8 +16,6 @@ use crate::xml::read;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RestoreRequest {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Days")]
     days: Option<String>,
     #[serde(rename = "Description")]

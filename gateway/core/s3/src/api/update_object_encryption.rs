@@ -13,8 +13,6 @@ use crate::xml::read;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ObjectEncryption {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "SSE-KMS")]
     kms: Option<SseKms>,
     #[serde(rename = "SSE-S3")]

@@ -1,4 +1,5 @@
 use super::*;
+use crate::headers::Demands;
 use crate::testing::{head, try_head};
 
 fn code(target: &str, headers: &[(&str, &str)]) -> Code {
@@ -149,4 +150,30 @@ fn a_body_is_announced_by_length_or_encoding() {
     assert!(has(&[("content-length", "1")]) && has(&[("transfer-encoding", "chunked")]));
     // An invalid length counts as a body.
     assert!(has(&[("content-length", "x")]));
+}
+
+#[test]
+fn an_empty_option_is_not_set_in_a_header_a_query_or_a_form() {
+    for name in UNSET_IF_EMPTY {
+        let form = crate::form::testing::form(&[(name, " ")]);
+        assert_eq!(form.get(name), None);
+        let heads = [
+            head("PUT", "/b/k", &[(name, "")]),
+            head("PUT", &format!("/b/k?{name}="), &[]),
+            form.to_head(&head("POST", "/b", &[])).unwrap(),
+        ];
+        for head in heads {
+            assert_eq!(head.header(name), Ok(None), "{name}");
+            assert_eq!(head.session_token(), Ok(None));
+            assert_eq!(crate::headers::check(&head), Ok(Demands::default()));
+            assert_eq!(crate::api::acl::from_headers(&head), Ok(None));
+        }
+    }
+    assert_eq!(crate::form::testing::form(&[("ACL", "")]).get("acl"), None);
+    for name in ["x-amz-copy-source", "if-match", "x-amz-checksum-sha256"] {
+        assert_eq!(
+            head("PUT", "/b/k", &[(name, "")]).header(name),
+            Ok(Some(""))
+        );
+    }
 }

@@ -11,7 +11,7 @@ use super::{Place, Presented, diagnosis, header, presign};
 use crate::dates::Timestamp;
 use crate::error::{Code, S3Error};
 use crate::form::Form;
-use crate::head::Head;
+use crate::head::{Head, SESSION_TOKEN};
 use crate::signature_parameters::{has_version_2, is_of_version_4};
 use crate::signed_text::bytes_of;
 use crate::sigv2;
@@ -20,7 +20,6 @@ use crate::target::Hosts;
 /// The maximum difference between the time of a request and the server's time, in milliseconds.
 const SKEW_MAX_MS: u64 = 15 * 60 * 1_000;
 /// The header and query parameter of temporary credentials.
-const SESSION_TOKEN: &str = "x-amz-security-token";
 /// The service that the scope of S3 requests must name.
 const SERVICE: &str = "s3";
 
@@ -148,7 +147,7 @@ impl Verifier {
         let (announcement, payload_hash) = announced(head, presented.place != Place::Header)?;
         let canonical = Canonical::new(head, &presented, &payload_hash)?;
         Ok(Claim {
-            session_token: session_token(head)?,
+            session_token: head.session_token()?,
             signed: Signed::Version4 {
                 verifier: self,
                 presented,
@@ -178,7 +177,7 @@ impl Verifier {
         check_time(&presented, now)?;
         let canonical = Canonical::new(head, &presented, &hex::encode(body_sha256))?;
         Ok(Claim {
-            session_token: session_token(head)?,
+            session_token: head.session_token()?,
             signed: Signed::Version4 {
                 verifier: self,
                 presented,
@@ -221,7 +220,7 @@ impl Verifier {
         let presigned = sigv2::Presigned::read(head, &self.hosts, now)?;
         let (announcement, _) = announced(head, true)?;
         Ok(Claim {
-            session_token: session_token(head)?,
+            session_token: head.session_token()?,
             signed: Signed::Version2 {
                 presigned,
                 announcement,
@@ -487,20 +486,6 @@ fn check_time(presented: &Presented<'_>, now: Timestamp) -> Result<(), S3Error> 
 fn clocks(signed: Timestamp, ours: Timestamp) -> String {
     let (signed, ours) = (signed.to_basic(), ours.to_basic());
     format!("date: the client's clock shows {signed}, the server's {ours}")
-}
-
-/// Returns the session token of temporary credentials, which is a header or a query parameter. Both
-/// are part of what the client signed.
-fn session_token(head: &Head) -> Result<Option<&str>, S3Error> {
-    let header = head.header(SESSION_TOKEN)?;
-    let mut pairs = head.query().pairs();
-    let parameter = pairs.find(|(name, _)| name.eq_ignore_ascii_case(SESSION_TOKEN));
-    match (header, parameter) {
-        (Some(header), Some((_, parameter))) if header != parameter => {
-            Err(S3Error::new(Code::InvalidToken))
-        }
-        (header, parameter) => Ok(header.or(parameter.map(|(_, token)| token))),
-    }
 }
 
 /// Creates the error for a signature that does not match. It contains what the server computed, so

@@ -11,10 +11,6 @@ use crate::xml::read;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AccessControlPolicy {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
-    #[serde(rename = "@xmlns:xsi")]
-    _xsi: Option<String>,
     #[serde(rename = "Owner")]
     owner: Named,
     #[serde(rename = "AccessControlList")]
@@ -50,10 +46,6 @@ struct Permitted {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Permittee {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
-    #[serde(rename = "@xmlns:xsi")]
-    _xsi: Option<String>,
     #[serde(rename = "@type")]
     kind: Option<String>,
     #[serde(rename = "ID")]

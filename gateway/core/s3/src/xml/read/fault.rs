@@ -36,9 +36,8 @@ impl Fault {
     /// Describes a well-formed document with unexpected content. `read` is the offset at which
     /// serde detected the error, which may be some elements later.
     pub(super) fn of_schema(text: &str, error: &DeError, read: usize) -> Self {
-        // The message of serde is: unknown field `Key`, expected one of `@xmlns`, `Object`, `Quiet`
-        let message = error.to_string().replace("`@xmlns`, ", "");
-        let message = message.replace("`@xmlns` or ", "");
+        // The message of serde is: unknown field `Key`, expected one of `Object`, `Quiet`
+        let message = error.to_string();
         let unknown = message.strip_prefix("unknown field `");
         let unknown = unknown.and_then(|rest| rest.split_once('`'));
         let found = unknown.and_then(|(name, expected)| find(text, name, expected));

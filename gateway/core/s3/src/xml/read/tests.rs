@@ -8,8 +8,6 @@ use crate::xml::write::{self, Writer};
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Root {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Key", default)]
     keys: Vec<String>,
     #[serde(rename = "Quiet")]
@@ -45,6 +43,30 @@ fn namespaces_prefixes_and_order_do_not_matter() {
 }
 
 #[test]
+fn every_element_can_declare_namespaces() {
+    let declarations = [
+        "",
+        " xmlns=''",
+        " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"",
+        "\n xmlns:xsi = 'http://www.w3.org/2001/XMLSchema-instance' xmlns:é=\"é>'&amp;\" ",
+    ];
+    for outer in declarations {
+        for inner in declarations {
+            let text = format!(
+                "\u{feff}<?xml version='1.0'?>\n<Outer{outer}> <Root{inner}><Key{outer}> xmlns='é'</Key></Root><Root{inner}/></Outer>"
+            );
+            let read: Outer = document(text.as_bytes(), "Outer").unwrap();
+            let keys: Vec<_> = read.roots.into_iter().map(|root| root.keys).collect();
+            assert_eq!(keys, [vec![" xmlns='é'"], vec![]], "{text}");
+        }
+    }
+    let prefixed = "<s3:Root xmlns:s3='a'><s3:Key>b</s3:Key></s3:Root>";
+    assert_eq!(keys(prefixed).unwrap(), ["b"]);
+    refused("<Root xmlns='a' other='b'/>");
+    refused("<Root xmlns=a/>");
+}
+
+#[test]
 fn nul_is_refused_in_every_form() {
     refused("<Root><Key>a\0</Key></Root>");
     refused("<Root><Key><![CDATA[a\0]]></Key></Root>");
@@ -66,8 +88,6 @@ fn unknown_elements_are_refused() {
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Outer {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Root", default)]
     roots: Vec<Root>,
     #[serde(rename = "Note")]
@@ -77,8 +97,6 @@ struct Outer {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Single {
-    #[serde(rename = "@xmlns")]
-    _xmlns: Option<String>,
     #[serde(rename = "Payer")]
     _payer: Option<String>,
 }
@@ -123,7 +141,6 @@ fn a_refusal_says_where_and_what_was_expected() {
         assert!(message.starts_with(begins), "{message}");
         assert!(message.contains(place), "{text}: {message}");
         assert!(message.contains(expected), "{text}: {message}");
-        assert!(!message.contains("@xmlns"), "{message}");
     }
     let latin = document::<Root>(b"<Root>\n<Key>\xe9</Key></Root>", "Root").unwrap_err();
     assert!(
