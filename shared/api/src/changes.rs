@@ -93,8 +93,10 @@ pub struct Change {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ChangedLock {
     /// `GOVERNANCE` or `COMPLIANCE`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<String>,
     /// The end of the retention.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub until: Option<String>,
     /// Whether there is a legal hold.

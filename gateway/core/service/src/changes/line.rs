@@ -1,5 +1,6 @@
 //! A change as a line of JSON, for the change feed and for the logs of receipts.
 
+use cairn_api::changes::{ChangedLock, ChangedQuota};
 use cairn_model::digest_kind::StoredDigest;
 use cairn_objects::settings::Kind;
 use cairn_objects::{Timestamp, VersionId};
@@ -46,7 +47,7 @@ struct Line<'a> {
     #[serde(skip_serializing_if = "str::is_empty")]
     setting: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    lock: Option<Lock>,
+    lock: Option<ChangedLock>,
     #[serde(skip_serializing_if = "Option::is_none")]
     digest: Option<Hex<'a>>,
     #[serde(skip_serializing_if = "str::is_empty")]
@@ -64,7 +65,7 @@ struct Line<'a> {
     #[serde(skip_serializing_if = "str::is_empty")]
     name: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    quota: Option<Quota>,
+    quota: Option<ChangedQuota>,
     #[serde(skip_serializing_if = "is_zero")]
     generation: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -92,38 +93,19 @@ impl Serialize for Hex<'_> {
     }
 }
 
-/// What protects a version after a change.
-#[derive(Debug, Serialize)]
-struct Lock {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    mode: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    until: Option<String>,
-    legal_hold: bool,
-}
-
-impl Lock {
-    fn of(lock: &ObjectLock) -> Self {
-        let retention = lock.retention.as_ref();
-        let mode = retention.and_then(|retention| match retention.mode() {
-            RetentionMode::None => None,
-            RetentionMode::Governance => Some("GOVERNANCE"),
-            RetentionMode::Compliance => Some("COMPLIANCE"),
-        });
-        let until = retention.filter(|_| mode.is_some());
-        Self {
-            mode,
-            until: until.map(|until| Timestamp::from_millis(until.until_ms).to_iso8601()),
-            legal_hold: lock.legal_hold,
-        }
+fn describe_lock(lock: &ObjectLock) -> ChangedLock {
+    let retention = lock.retention.as_ref();
+    let mode = retention.and_then(|retention| match retention.mode() {
+        RetentionMode::None => None,
+        RetentionMode::Governance => Some("GOVERNANCE"),
+        RetentionMode::Compliance => Some("COMPLIANCE"),
+    });
+    let until = retention.filter(|_| mode.is_some());
+    ChangedLock {
+        mode: mode.map(str::to_owned),
+        until: until.map(|until| Timestamp::from_millis(until.until_ms).to_iso8601()),
+        legal_hold: lock.legal_hold,
     }
-}
-
-/// The limits of a bucket or an account. 0 means no limit.
-#[derive(Debug, Serialize)]
-struct Quota {
-    bytes: u64,
-    versions: u64,
 }
 
 #[expect(
@@ -174,7 +156,7 @@ fn write(change: &ChangeRecord, salt: &[u8], out: &mut Vec<u8>) {
         principal: &change.principal,
         request: &change.request,
         setting: setting_name(change.setting),
-        lock: change.lock.as_ref().map(Lock::of),
+        lock: change.lock.as_ref().map(describe_lock),
         digest: Hex::of(digest.hash),
         digest_kind: digest.kind,
         changes: change.changes,
@@ -182,7 +164,7 @@ fn write(change: &ChangeRecord, salt: &[u8], out: &mut Vec<u8>) {
         account: &change.account,
         record: record_name(change.record),
         name: &change.name,
-        quota: change.quota.map(|quota| Quota {
+        quota: change.quota.map(|quota| ChangedQuota {
             bytes: quota.bytes,
             versions: quota.versions,
         }),
