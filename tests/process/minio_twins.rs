@@ -43,6 +43,24 @@ fn compare(options: &[&str]) {
     }
 }
 
+fn inject_temporary_errors(options: &[&str]) {
+    let site = Site::new(0);
+    if let Some(mut command) = script("temporary_errors.py", &site, &[]) {
+        must_run(command.args(options));
+    }
+}
+
+#[test]
+fn temporary_errors_change_no_result() {
+    inject_temporary_errors(&["--callers", "imports", "replication", "backups", "commands"]);
+}
+
+#[test]
+#[ignore = "long: temporary_errors_change_no_result gives each kind of request one error"]
+fn no_temporary_error_of_any_request_changes_a_result() {
+    inject_temporary_errors(&["--all-errors"]);
+}
+
 #[test]
 fn a_live_import_keeps_the_behaviour() {
     compare(&["--way=live", "--clock=ahead"]);

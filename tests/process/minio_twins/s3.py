@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import threading
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from http.client import HTTPConnection
@@ -16,6 +17,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 ROOT, ANONYMOUS, SECRET = "admin", "anonymous", "correct-horse"
 ORIGIN = "https://shop.example"
 TIMEOUT = 180
+# The default session of boto3 is not thread-safe.
+SESSION_LOCK = threading.Lock()
 FIELDS = (
     *("ETag", "ContentLength", "ContentRange", "ContentType", "CacheControl", "Metadata", "ObjectLockMode"),
     *("CommonPrefixes", "Status", "Rules", "ObjectLockConfiguration"),
@@ -37,13 +40,16 @@ class Request:
 
 class Store:
     def __init__(self, port, root_keys=(ROOT, SECRET)):
-        self.port = port
+        self.locate(port)
         self.root_keys = root_keys
         self.checksum_validation = "when_supported"
-        self.address = f"127.0.0.1:{port}"
-        self.url = f"http://{self.address}"
         self.clients = {}
         self.headers = {}
+
+    def locate(self, port):
+        self.port = port
+        self.address = f"127.0.0.1:{port}"
+        self.url = f"http://{self.address}"
 
     def client(self, who=ROOT):
         if who not in self.clients:
@@ -57,7 +63,8 @@ class Store:
             )
             access_key, secret_key = self.root_keys if who == ROOT else (who, SECRET)
             keys = {"aws_access_key_id": access_key, "aws_secret_access_key": secret_key}
-            client = self.clients[who] = boto3.client("s3", endpoint_url=self.url, config=config, **keys)
+            with SESSION_LOCK:
+                client = self.clients[who] = boto3.client("s3", endpoint_url=self.url, config=config, **keys)
             client.meta.events.register("before-call.s3", self.add_headers)
             client.meta.events.register("after-call.s3.ListObjectVersions", keep_order)
         return self.clients[who]

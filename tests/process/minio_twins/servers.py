@@ -16,7 +16,7 @@ import zipfile
 from contextlib import suppress
 from pathlib import Path
 from random import Random
-from urllib.parse import unquote
+from urllib.parse import unquote, urlsplit
 
 from s3 import ROOT, SECRET, TIMEOUT, Store
 
@@ -49,17 +49,17 @@ def common_parser(description, programs):
     return parser
 
 
-def wait_until(what, condition):
+def wait_until(what, condition, pause=0.25):
     deadline = time.monotonic() + TIMEOUT
     while not condition():
         if time.monotonic() > deadline:
             raise TimeoutError(f"waited in vain until {what}")
-        time.sleep(0.25)
+        time.sleep(pause)
 
 
-def run(command, variables, check=True, cwd=None):
+def run(command, variables, check=True, cwd=None, stdin=""):
     env = ENVIRONMENT | variables
-    result = subprocess.run(command, env=env, cwd=cwd, input="", capture_output=True, text=True, timeout=TIMEOUT)
+    result = subprocess.run(command, env=env, cwd=cwd, input=stdin, capture_output=True, text=True, timeout=TIMEOUT)
     if check and result.returncode:
         raise RuntimeError(f"{command} exited with {result.returncode}: {result.stdout}{result.stderr}")
     return result
@@ -116,6 +116,13 @@ class Minio(Server):
         variables = {"MC_CONFIG_DIR": str(work / "mc"), "MC_HOST_store": f"http://{ROOT}:{SECRET}@{self.address}"}
         run([self.mc_program, *command.split()], variables, cwd=work)
 
+    def import_iam(self, **files):
+        """Loads one archive, because `mc` derives an expensive key for each separate change."""
+        with zipfile.ZipFile(self.folder.parent / "seed.zip", "w") as archive:
+            for name, records in files.items():
+                archive.writestr(f"iam-assets/{name}.json", json.dumps(records))
+        self.mc("admin cluster iam import store seed.zip")
+
     def export_iam(self, name):
         work = self.folder.parent
         self.mc(f"admin cluster iam export store --output {name}.zip")
@@ -140,6 +147,13 @@ class Cairn(Server):
     def start(self, *options):
         source = "--from-minio" if (self.folder / ".minio.sys").exists() else "--import-private-addresses"
         self.launch("--listen", self.address, "--console", "off", "--keep-free", "0", source, *options)
+
+    def answers(self, who=ROOT):
+        """With port 0, the server chooses a port, and writes its URL to a file."""
+        if not self.port:
+            with suppress(FileNotFoundError):
+                self.locate(urlsplit((self.folder / "cairn-endpoint").read_text().strip()).port or 0)
+        return bool(self.port) and super().answers(who)
 
     def admin(self, *arguments, check=True):
         return run([self.program, "admin", *arguments], self.variables | {"CAIRN_DIR": str(self.folder)}, check)

@@ -1,7 +1,6 @@
 """What the seed puts into MinIO, and the requests that applications send afterwards."""
 
 import json
-import zipfile
 from random import Random
 
 from s3 import ANONYMOUS, ORIGIN, ROOT, SECRET, Request
@@ -100,7 +99,6 @@ def fill(minio, seed, with_foreign_rule, with_empty_multipart):
 
 
 def add_users(minio):
-    """Loads one archive, because `mc` derives an expensive key for each separate change."""
     files = {
         "policies": {"keep": json.loads(policy(statement("Deny", "DeleteObject", "*")))},
         "users": {user: {"secretKey": SECRET, "status": "enabled"} for user in USERS},
@@ -108,10 +106,7 @@ def add_users(minio):
         "user_mappings": {user: {"policy": "readonly" if user == "reader" else "readwrite"} for user in USERS},
         "group_mappings": {"interns": {"policy": "keep"}},
     }
-    with zipfile.ZipFile(minio.folder.parent / "seed.zip", "w") as archive:
-        for name, records in files.items():
-            archive.writestr(f"iam-assets/{name}.json", json.dumps(records))
-    minio.mc("admin cluster iam import store seed.zip")
+    minio.import_iam(**files)
     minio.mc(f"admin user svcacct add store writer --access-key service --secret-key {SECRET}")
     # Two stores that deny everything would agree, too.
     for who in CALLERS:
