@@ -61,6 +61,28 @@ fn no_temporary_error_of_any_request_changes_a_result() {
     inject_temporary_errors(&["--all-errors"]);
 }
 
+fn start_again(options: &[&str]) {
+    let site = Site::new(0);
+    if let Some(mut command) = script("second_start.py", &site, &[]) {
+        must_run(command.args(options));
+    }
+}
+
+#[test]
+fn an_init_container_runs_again_during_a_takeover() {
+    start_again(&["--way=takeover"]);
+}
+
+#[test]
+#[ignore = "long: an_init_container_runs_again_during_a_takeover has one seed and one way"]
+fn other_init_containers_run_again_after_a_move() {
+    for seed in 2..=7 {
+        for way in ["--way=takeover", "--way=import"] {
+            start_again(&[way, &format!("--seed={seed}")]);
+        }
+    }
+}
+
 #[test]
 fn a_live_import_keeps_the_behaviour() {
     compare(&["--way=live", "--clock=ahead"]);

@@ -10,7 +10,7 @@ from urllib.parse import unquote
 import workload
 from judge import Judge
 from s3 import ROOT, Request
-from servers import Cairn, Minio, Relay, common_parser, wait_until
+from servers import Cairn, Minio, Relay, common_parser, flip_last_bytes, wait_until
 from workload import BUCKETS, HELD, STABLE
 
 
@@ -128,16 +128,8 @@ class Move:
         self.judge.expect(len(unfinished) == len(BUCKETS), f"only {len(unfinished)} imports wait for {HELD}")
 
     def finish_imports(self):
-        def have_ended():
-            jobs = self.cairn.imports()
-            for job in jobs:
-                if job["status"] == "resting":
-                    self.cairn.admin("job", "resume", job["name"], "--no-wait", check=False)
-            return all(job["ended"] for job in jobs)
-
         self.judge.phase = "at the end of the imports"
-        wait_until("the imports have ended", have_ended)
-        for job in self.cairn.imports():
+        for job in self.cairn.finish_imports():
             self.judge.expect(job["status"] == "done", f"an import is not done: {job}")
             if self.has_foreign_rule and job["specification"]["bucket"] == "versioned":
                 failures = self.cairn.admin("job", "show", job["name"], "--failures", check=False).stdout
@@ -145,15 +137,6 @@ class Move:
 
 
 WAYS = {"takeover": Move.takeover, "live": Move.live, "two-passes": Move.two_passes}
-
-
-def flip_last_bytes(files):
-    """Damages the files, or undoes that damage."""
-    for path in files:
-        with path.open("r+b") as file:
-            last = file.read()[-1]
-            file.seek(-1, os.SEEK_END)
-            file.write(bytes([last ^ 0xFF]))
 
 
 def main():

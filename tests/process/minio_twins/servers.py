@@ -65,6 +65,22 @@ def run(command, variables, check=True, cwd=None, stdin=""):
     return result
 
 
+def flip_last_bytes(files):
+    """Damages the files, or undoes that damage."""
+    for path in files:
+        with path.open("r+b") as file:
+            last = file.read()[-1]
+            file.seek(-1, os.SEEK_END)
+            file.write(bytes([last ^ 0xFF]))
+
+
+def run_mc(program, server, command, check=True):
+    """Runs `mc` in the test's folder, with the alias `store` for the server."""
+    work = server.folder.parent
+    variables = {"MC_CONFIG_DIR": str(work / "mc"), "MC_HOST_store": f"http://{ROOT}:{SECRET}@{server.address}"}
+    return run([program, *command.split()], variables, check, work)
+
+
 class Server(Store):
     def __init__(self, program, folder, port):
         super().__init__(port)
@@ -111,10 +127,7 @@ class Minio(Server):
         self.launch("--address", self.address)
 
     def mc(self, command):
-        """Runs `mc` in the test's folder, with the alias `store` for this server."""
-        work = self.folder.parent
-        variables = {"MC_CONFIG_DIR": str(work / "mc"), "MC_HOST_store": f"http://{ROOT}:{SECRET}@{self.address}"}
-        run([self.mc_program, *command.split()], variables, cwd=work)
+        run_mc(self.mc_program, self, command)
 
     def import_iam(self, **files):
         """Loads one archive, because `mc` derives an expensive key for each separate change."""
@@ -161,6 +174,19 @@ class Cairn(Server):
     def imports(self):
         jobs = json.loads(self.admin("job", "list", "--json").stdout)["jobs"]
         return [job for job in jobs if job["kind"] == "import"]
+
+    def finish_imports(self):
+        """Resumes the imports that rest, and returns all imports when they have ended."""
+
+        def have_ended():
+            jobs = self.imports()
+            for job in jobs:
+                if job["status"] == "resting":
+                    self.admin("job", "resume", job["name"], "--no-wait", check=False)
+            return all(job["ended"] for job in jobs)
+
+        wait_until("the imports have ended", have_ended)
+        return self.imports()
 
 
 class Webhook(http.server.ThreadingHTTPServer):

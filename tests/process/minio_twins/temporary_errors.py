@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import UTC, datetime
 from random import Random
+from subprocess import TimeoutExpired
 
 from botocore.exceptions import ClientError
 
@@ -96,7 +97,7 @@ class Run:
         with self.servers:
             try:
                 self.caller(self)
-            except (ClientError, RuntimeError, TimeoutError) as error:
+            except (ClientError, RuntimeError, TimeoutError, TimeoutExpired) as error:
                 self.record("the run", f"stopped: {error}")
         self.seconds = time.monotonic() - began
         return self
