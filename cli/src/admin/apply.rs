@@ -13,7 +13,7 @@ use std::path::Path;
 
 use cairn_identity::users::ROOT;
 use cairn_import::import_iam::IamTarget as _;
-use cairn_policy::minio;
+use cairn_policy::{minio, normalise_policy};
 use serde_json::{Value, json};
 
 use self::applied_secret::AppliedSecrets;
@@ -89,7 +89,9 @@ fn apply_policy(account: &Account<'_>, policy: &Policy) -> Result<Outcome, Fatal
         .pointer("/PolicyVersion/Document")
         .and_then(Value::as_str);
     let stored: Option<Value> = stored.and_then(|text| serde_json::from_str(text).ok());
-    if stored.as_ref() == Some(&policy.document) {
+    let normal = serde_json::from_str(&normalise_policy(&policy.document.to_string()));
+    let normal: Option<Value> = normal.ok();
+    if stored.is_some_and(|stored| stored == policy.document || Some(stored) == normal) {
         return Ok(Outcome::Unchanged);
     }
     let versions = account.list(

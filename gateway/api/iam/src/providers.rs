@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cairn_identity::iam::documents::ProviderDocument;
 use cairn_identity::iam::{PageRequest, Target};
+use cairn_policy::split_issuer;
 use serde_json::json;
 
 use super::show;
@@ -14,22 +15,15 @@ const ARN: &str = "OpenIDConnectProviderArn";
 
 pub(super) fn create(ask: &Ask<'_>) -> Result<Task, QueryError> {
     let url = ask.need("Url")?;
-    let (address, is_plain) = match (url.strip_prefix("https://"), url.strip_prefix("http://")) {
-        (Some(address), _) => (address, false),
-        (None, Some(address)) => (address, true),
-        (None, None) => {
-            return Err(QueryError::validation(
-                "Url must begin with https:// or http://.",
-            ));
-        }
-    };
+    let (address, is_plain) = split_issuer(&url)
+        .ok_or_else(|| QueryError::validation("Url must begin with https:// or http://."))?;
     // The gateway reads such a provider on its own machine, which other accounts must not reach.
     if is_plain && ask.caller.is_some_and(|caller| !caller.is_operator()) {
         let message = "Only the operator of the cluster can register a provider with http://.";
         return Err(QueryError::new(403, "AccessDenied", message));
     }
     let provider = ProviderDocument {
-        address: address.trim_end_matches('/').to_owned(),
+        address: address.to_owned(),
         is_plain,
         created_ms: ask.stamp.now_ms,
         client_ids: ask.parameters.list("ClientIDList"),

@@ -4,7 +4,7 @@ use cairn_identity::iam::documents::{GroupDocument, RoleDocument, UserDocument};
 use cairn_identity::iam::{
     Directory, IamError, NamedPolicy, Simulated, Simulation, Statement, Target, Who,
 };
-use cairn_policy::Key;
+use cairn_policy::{Key, normalise_key, normalise_policy};
 use serde_json::{Value, json};
 
 use super::show;
@@ -100,7 +100,7 @@ fn simulate(
     let inputs: Vec<NamedPolicy> = inputs
         .map(|(document, number)| NamedPolicy {
             name: format!("PolicyInputList.{number}"),
-            document,
+            document: normalise_policy(&document),
         })
         .collect();
     let page = ask.page()?;
@@ -125,7 +125,8 @@ fn context(parameters: &Parameters) -> Result<Vec<(Key, Vec<String>)>, QueryErro
         let Some(name) = parameters.get(&format!("{entry}.ContextKeyName")) else {
             break;
         };
-        let key = Key::parse(name).map_err(|reason| {
+        let normal = normalise_key(name);
+        let key = Key::parse(normal.as_deref().unwrap_or(name)).map_err(|reason| {
             QueryError::validation(format!("ContextEntries: the key {name} {reason}."))
         })?;
         let kind = parameters.need(&format!("{entry}.ContextKeyType"))?;

@@ -4,10 +4,12 @@ mod element;
 mod read;
 
 use crate::actions::ACTION_MAX;
+use crate::anonymous::AnonymousCaller;
 use crate::bytes::Joined;
 use crate::caller::Caller;
 use crate::claims;
 use crate::fault::Fault;
+use crate::issuer;
 use crate::json;
 use crate::place::Place;
 use crate::public;
@@ -49,6 +51,7 @@ impl Policy {
     /// # Errors
     /// A [`Fault`] that names the claim.
     pub fn check_claims(&self, place: Place<'_>) -> Result<(), Fault> {
+        issuer::check_keys(&self.statements).map_err(|message| Fault::malformed(place, message))?;
         if self.is_trust {
             return Ok(());
         }
@@ -62,9 +65,13 @@ impl Policy {
         if text.trim().is_empty() {
             return Err(malformed("The policy is empty.".to_owned()));
         }
-        let document = json::parse(text)
+        let mut document = json::parse(text)
             .map_err(|error| malformed(format!("The policy is not valid JSON: {error}.")))?;
-        let statements = read::statements(&document, place, is_new).map_err(malformed)?;
+        let mut statements = read::statements(&document, place, is_new).map_err(malformed)?;
+        if issuer::normalise_node(&mut document) {
+            let normalised = read::statements(&document, place, is_new).map_err(malformed)?;
+            statements.normalised = Some(Box::new(normalised));
+        }
         let is_public = statements.iter().any(public::is_public);
         Ok(Self {
             is_trust: place == Place::Trust,
@@ -88,7 +95,7 @@ impl Policy {
         self.statements.can_deny(action.as_bytes())
     }
 
-    /// Returns whether a bucket policy allows anonymous callers an action on a resource, under no condition.
+    /// Returns whether a bucket policy allows anonymous callers an action on a resource, whatever their request is.
     #[must_use]
     pub fn opens(&self, action: &str, resource: Resource<'_>) -> bool {
         let action = Joined::<ACTION_MAX>::lower(action);
@@ -96,7 +103,7 @@ impl Policy {
             caller: Caller::Anonymous,
             action: action.as_bytes(),
             target: Target::new(resource),
-            context: &public::Unknown,
+            context: &AnonymousCaller,
             alias: None,
         })
     }
@@ -119,7 +126,7 @@ impl Place<'_> {
         }
     }
 
-    fn check_size(self, text: &str) -> Result<(), Fault> {
+    pub(crate) fn check_size(self, text: &str) -> Result<(), Fault> {
         let max = self.size_max();
         let (size, unit) = match self {
             Self::Bucket(_) => (text.len(), "bytes"),

@@ -261,10 +261,11 @@ fn tail<'n>(name: &'n str, start: &str) -> Option<&'n str> {
     head.eq_ignore_ascii_case(start).then_some(tail)
 }
 
-/// Whether this is the address of an identity provider. Names of services have no dot and no slash.
-fn is_issuer(text: &str) -> bool {
+/// Whether this is the address of an identity provider. Names of services have no dot, no slash and no port.
+pub(crate) fn is_issuer(text: &str) -> bool {
+    let port = text.split_once(':').map(|(_, port)| port.parse::<u16>());
     let is_address = |c: char| c.is_ascii_alphanumeric() || "-._~/:%".contains(c);
-    text.contains(['.', '/'])
+    (text.contains(['.', '/']) || matches!(port, Some(Ok(_))))
         && text.starts_with(char::is_alphanumeric)
         && text.chars().all(is_address)
 }

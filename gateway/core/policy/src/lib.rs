@@ -15,6 +15,7 @@
 //!   resource           Resource: the bucket, object or other resource of the request
 //!   keys               Key: the condition keys; Context: their values
 //!   claims             the claims about a person that a session keeps
+//!   issuer             the normal form of the issuers of identity providers, also in policies
 //!   acl                Acl, Grant, CannedAcl; RequestedAcl: what a client asks for
 //!   public             which statements give access to the public; PublicAccessBlock
 //!   anonymous          AnonymousAccess: what clients without credentials can do in a bucket
@@ -47,6 +48,7 @@ mod document;
 mod effect;
 mod evaluate;
 mod fault;
+mod issuer;
 mod json;
 mod keys;
 pub mod minio;
@@ -81,6 +83,7 @@ pub use denials::denials_for;
 pub use document::Policy;
 pub use evaluate::{Acls, Decision, Policies, evaluate};
 pub use fault::Fault;
+pub use issuer::{normalise_issuer, normalise_key, normalise_policy, split_issuer};
 pub use json::check_unique_names;
 pub use keys::{Context, Key, Plain, Tagged, kms_key_anywhere};
 pub use place::Place;

@@ -4,7 +4,9 @@
 //! group, and does not touch the statements of the others.
 
 use crate::actions::{ActionPattern, operator};
+use crate::anonymous::AnonymousCaller;
 use crate::claims::UnknownClaims;
+use crate::conditions::Condition;
 use crate::effect::Effect;
 use crate::principals::Reach;
 use crate::statement::{Case, Choice, Statement};
@@ -23,6 +25,8 @@ pub struct Matched {
 pub(crate) struct Statements {
     denying: Vec<Group>,
     allowing: Vec<Group>,
+    /// The second reading of a policy whose [issuers](crate::issuer) are not normalised. Both readings must allow a request.
+    pub(crate) normalised: Option<Box<Self>>,
 }
 
 /// The statements with these actions, in the order of the policy.
@@ -110,6 +114,7 @@ impl Statements {
         groups
             .filter_map(|group| group.statements.iter().find(denies))
             .min_by_key(|statement| statement.number)
+            .or_else(|| self.normalised.as_ref()?.denial(case))
     }
 
     /// A statement that could deny a request, depending on claims of the caller.
@@ -135,18 +140,28 @@ impl Statements {
             numbers.sort_unstable();
             numbers
         };
-        Matched {
+        let mut matched = Matched {
             denying: numbers(&self.denying),
             allowing: numbers(&self.allowing),
+        };
+        if let Some(normalised) = &self.normalised {
+            if matched.denying.is_empty() {
+                matched.denying = numbers(&normalised.denying);
+            }
+            if normalised.reach(case) == Reach::Nobody {
+                matched.allowing.clear();
+            }
         }
+        matched
     }
 
-    /// Whether a statement without conditions allows a request of an anonymous caller.
+    /// Whether a statement allows a request of an anonymous caller, under no condition that depends on the request.
     pub(crate) fn opens(&self, case: &Case<'_>) -> bool {
         let groups = self.allowing.iter().filter(|group| group.has(case.action));
         let mut statements = groups.flat_map(|group| &group.statements);
         statements.any(|statement| {
-            statement.conditions.is_empty() && statement.reach(case) == Reach::Caller
+            let mut keys = statement.conditions.iter().flat_map(Condition::keys);
+            keys.all(AnonymousCaller::decides) && statement.reach(case) == Reach::Caller
         })
     }
 
@@ -160,7 +175,10 @@ impl Statements {
                 break;
             }
         }
-        highest
+        match &self.normalised {
+            Some(normalised) => highest.min(normalised.reach(case)),
+            None => highest,
+        }
     }
 }
 

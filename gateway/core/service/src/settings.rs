@@ -261,6 +261,11 @@ impl Service {
         access: &BucketPermit,
         setting: &Setting,
     ) -> Result<(), S3Error> {
+        let mut setting = setting.clone();
+        if let Setting::BucketPolicy(policy) = &mut setting {
+            policy.text = cairn_policy::normalise_policy(&policy.text);
+        }
+        let setting = &setting;
         match setting {
             Setting::OwnershipControls(controls) => ownership::check_controls(access, controls)?,
             Setting::BucketPolicy(policy) => check_policy(access, &policy.text)?,

@@ -101,7 +101,7 @@ impl Issuers {
     /// The reason for the operator.
     #[boxed]
     pub async fn discover(&self, provider: &ProviderDocument) -> Result<Discovery, String> {
-        let usual = format!("{}/.well-known/openid-configuration", url(provider));
+        let usual = format!("{}/.well-known/openid-configuration", provider.issuer());
         // The configured URL can have a query.
         let configured = self
             .configured_url
@@ -113,7 +113,7 @@ impl Issuers {
             .await?;
         let discovery: Discovery = serde_json::from_slice(&document)
             .map_err(|_| "its discovery document is not valid".to_owned())?;
-        if configured.is_none() && discovery.issuer.trim_end_matches('/') != url(provider) {
+        if configured.is_none() && !provider.signs_for(&discovery.issuer) {
             return Err("its discovery document names another issuer".to_owned());
         }
         Ok(discovery)
@@ -131,7 +131,7 @@ impl Issuers {
         endpoint: &str,
         form: Option<Form<'_>>,
     ) -> Result<Bytes, FetchError> {
-        let own_servers = [server(&url(provider)), server(&discovery.issuer)];
+        let own_servers = [server(&provider.issuer()), server(&discovery.issuer)];
         let request = Wanted {
             is_foreign: !own_servers.contains(&server(endpoint)),
             form,
@@ -159,7 +159,7 @@ impl Issuers {
 
     fn entry(&self, account: &str, provider: &ProviderDocument) -> Arc<CachedProvider> {
         let thumbprints = provider.thumbprints.join(",");
-        let name = format!("{account} {} {thumbprints}", url(provider));
+        let name = format!("{account} {} {thumbprints}", provider.issuer());
         let mut all = lock(&self.known);
         if all.len() >= PROVIDERS_MAX && !all.contains_key(&name) {
             all.clear();
@@ -194,7 +194,7 @@ impl Issuers {
             Ok(keys) => *lock(&entry.keys) = Some((now, Arc::clone(keys))),
             Err(why) => tracing::warn!(
                 account,
-                provider = url(provider),
+                provider = provider.issuer(),
                 why,
                 "an identity provider cannot be used"
             ),
@@ -225,12 +225,6 @@ fn wanted<'a>(provider: &'a ProviderDocument, url: &'a str) -> Wanted<'a> {
     }
 }
 
-/// Returns the address of a provider.
-fn url(provider: &ProviderDocument) -> String {
-    let scheme = if provider.is_plain { "http" } else { "https" };
-    format!("{scheme}://{}", provider.address.trim_end_matches('/'))
-}
-
 /// Returns the host and the port of an address.
 fn server(url: &str) -> Option<(String, u16)> {
     let uri: http::Uri = url.parse().ok()?;
@@ -255,7 +249,7 @@ impl ProviderKeys for Issuers {
                 "The keys of the identity provider {} cannot be read. The server's log has the cause. The provider must be \
                  reachable and serve them over HTTPS, without redirects and with a certificate that is trusted or has a \
                  registered thumbprint.",
-                url(provider)
+                provider.issuer()
             );
             StsError::Refused(StsCode::IdpCommunicationError, message)
         };

@@ -96,6 +96,46 @@ async fn a_token_of_a_provider_is_exchanged_for_credentials() {
 }
 
 #[tokio::test]
+async fn an_issuer_can_end_in_a_slash_in_providers_policies_and_tokens() {
+    let site = Site::new(1, 0);
+    let provider = Provider::start().await;
+    let issuer = format!("{}/", provider.url);
+    let address = issuer.trim_start_matches("http://");
+    let created = json!({"Url": issuer, "ClientIDList": ["app"]}).to_string();
+    let path = "/v1/accounts/alice/CreateOpenIDConnectProvider";
+    let got = site.call_as("root", Method::POST, path, &[], created).await;
+    let created: Value = serde_json::from_str(&got.text()).unwrap();
+    let federated = format!("{}/", created["OpenIDConnectProviderArn"].as_str().unwrap());
+    let named = [("OpenIDConnectProviderArn", federated.as_str())];
+    let got = iam(&site, "alice", "GetOpenIDConnectProvider", &named).await;
+    assert_eq!(got.status, 200, "{}", got.text());
+    let statement = |effect: &str, subjects: &[&str]| {
+        json!({
+            "Effect": effect, "Principal": {"Federated": federated}, "Action": "sts:AssumeRoleWithWebIdentity",
+            "Condition": {"StringEquals": {format!("{address}:sub"): subjects}},
+        })
+    };
+    let statements = [
+        statement("Allow", &["anna", "bob"]),
+        statement("Deny", &["bob"]),
+    ];
+    let trust = json!({"Version": "2012-10-17", "Statement": statements}).to_string();
+    let role = [
+        ("RoleName", "web"),
+        ("AssumeRolePolicyDocument", trust.as_str()),
+    ];
+    let arn = iam(&site, "alice", "CreateRole", &role)
+        .await
+        .element("Arn");
+    let end = site.signer("alice").now_ms / 1_000 + 300;
+    for (subject, status) in [("anna", 200), ("bob", 403), ("eve", 403)] {
+        let claims = json!({"iss": issuer, "sub": subject, "aud": "app", "exp": end});
+        let got = exchange(&site, &arn, &provider.token(&claims)).await;
+        assert_eq!(got.status, status, "{subject}: {}", got.text());
+    }
+}
+
+#[tokio::test]
 async fn unsigned_requests_do_not_read_all_accounts_each_time() {
     let site = Site::new(1, 0);
     let encode = |part: Value| URL_SAFE_NO_PAD.encode(part.to_string());

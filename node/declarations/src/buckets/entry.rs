@@ -4,7 +4,7 @@ use cairn_api::typed;
 use cairn_model::object_lock::RetentionMode;
 use cairn_objects::lock::{DefaultRetention, Period};
 use cairn_objects::settings::{BucketPolicy, Kind, Setting};
-use cairn_policy::{AnonymousLevel, Place, Policy};
+use cairn_policy::{AnonymousLevel, Place, Policy, normalise_policy};
 use cairn_service::buckets::{BucketDeclaration, DeclaredLock};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
@@ -116,7 +116,11 @@ impl BucketEntry {
             })?;
             policy = levelled.text;
         }
-        if let Some(text) = policy {
+        if let Some(mut text) = policy {
+            // An unchanged declaration must not make a policy of an earlier release allow more.
+            if stored_policy != Some(text.as_str()) {
+                text = normalise_policy(&text);
+            }
             let parsed = Policy::parse_new(&text, Place::Bucket(name));
             bucket.is_public = parsed
                 .map_err(|why| fail("policy", why.message()))?
@@ -194,6 +198,16 @@ mod tests {
         assert!(declared(&format!("anonymous = 'read'\npolicy = '{named}'"), None).is_ok());
         assert!(declared(&format!("anonymous = 'none'\npolicy = '{named}'"), None).is_err());
         assert!(BucketEntry::of_option("media:open").is_err());
+    }
+
+    #[test]
+    fn a_policy_for_anonymous_requests_only_gets_no_grant_for_users() {
+        let parse = |text: &str| cairn_policy::minio::PolicyDocument::parse(text).unwrap();
+        let stored = parse(&DENY.replace("Deny", "Allow")).for_anonymous_only();
+        assert_eq!(policy("none", Some(&stored)), None);
+        let stored = parse(DENY).for_anonymous_only();
+        let public = policy("public", Some(&stored)).unwrap();
+        assert!(public.contains("s3:PutObject") && parse(&public).is_anonymous_only());
     }
 
     #[test]

@@ -29,8 +29,9 @@ use cairn_digest::Sha256;
 use cairn_identity::Identities;
 use cairn_identity::iam::documents::ProviderDocument;
 use cairn_identity::sts::{ConfirmedToken, ConsoleSession, PERSON_DURATION_MAX, Renewal, StsError};
+use cairn_policy::split_issuer;
 use cairn_remote::identity_providers::Discovery;
-use cairn_remote::identity_providers::fetch::{FetchError, Form};
+use cairn_remote::identity_providers::fetch::{FetchError, Form, describe_error};
 use cairn_s3::sigv4::Credentials;
 use cairn_s3::{Query, Timestamp, uri, xml};
 use cairn_world::Entropy;
@@ -311,8 +312,8 @@ async fn finish(
         return Err(again.to_owned());
     }
     let Some(code) = query.non_empty("code") else {
-        let reason = query.non_empty("error_description").or(query.get("error"));
-        let reason = reason.unwrap_or("it sent no code");
+        let reason = describe_error(|name| query.get(name));
+        let reason = reason.as_deref().unwrap_or("it sent no code");
         return Err(failed(provider, reason));
     };
     let back = redirect_uri(provider, visit);
@@ -434,13 +435,10 @@ pub(super) async fn registered(
     identities: &Identities,
     provider: &ProviderSettings,
 ) -> Result<ProviderDocument, String> {
-    let (scheme, address) = provider
-        .issuer
-        .split_once("://")
-        .ok_or("its address is not valid")?;
+    let (address, is_plain) = split_issuer(&provider.issuer).ok_or("its address is not valid")?;
     Ok(ProviderDocument {
-        address: address.trim_end_matches('/').to_owned(),
-        is_plain: scheme == "http",
+        address: address.to_owned(),
+        is_plain,
         thumbprints: thumbprints(identities, provider).await?,
         ..ProviderDocument::default()
     })
@@ -482,7 +480,6 @@ async fn exchange(
     let discovery = issuers.discover(&registered).await?;
     let endpoint = discovery.token_endpoint.as_deref().ok_or(NO_SIGN_IN)?;
     let mut fields = grant.to_vec();
-    fields.push(("client_id", &provider.client));
     let methods = discovery
         .token_endpoint_auth_methods_supported
         .as_deref()
@@ -497,6 +494,10 @@ async fn exchange(
         }
         Some(secret) => fields.push(("client_secret", secret)),
         None => {}
+    }
+    // Okta refuses a request that names the client in both the header and the form.
+    if authorization.is_none() {
+        fields.push(("client_id", &provider.client));
     }
     let sent = Form {
         fields: &form(&fields),

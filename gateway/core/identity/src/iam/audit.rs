@@ -325,7 +325,10 @@ pub(super) fn named(account: &str, request: &Request) -> Vec<Target> {
 
 fn by_arn(arn: &str) -> Target {
     match arn.split_once(":oidc-provider/") {
-        Some((_, address)) => Target::new(ProviderDocument::ARN, address),
+        Some((_, address)) => Target::new(
+            ProviderDocument::ARN,
+            cairn_policy::normalise_issuer(address),
+        ),
         None => Target::new(ManagedPolicy::ARN, arn.rsplit('/').next().unwrap_or(arn)),
     }
 }

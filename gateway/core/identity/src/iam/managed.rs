@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_policy::{Place, Policy};
+use cairn_policy::{Place, Policy, normalise_policy};
 
 use super::directory::Directory;
 use super::dn_mappings::DnMapping;
@@ -16,13 +16,15 @@ const LEN_MAX: usize = 6_144;
 /// The maximum number of versions of a managed policy.
 const VERSIONS_MAX: usize = 5;
 
-fn check_document(document: &str) -> Result<(), IamError> {
-    if length(document) > LEN_MAX {
+/// Checks a document, and returns the form in which it is stored.
+fn checked_document(document: &str) -> Result<String, IamError> {
+    let document = normalise_policy(document);
+    if length(&document) > LEN_MAX {
         let message = format!("A managed policy has at most {LEN_MAX} characters without blanks.");
         return Err(IamError::new(IamCode::LimitExceeded, message));
     }
-    Policy::parse_new(document, Place::Identity)?;
-    Ok(())
+    Policy::parse_new(&document, Place::Identity)?;
+    Ok(document)
 }
 
 /// Creates the error for a version that does not exist.
@@ -45,7 +47,7 @@ impl Directory {
     ) -> Result<ManagedPolicy, IamError> {
         check_name(ManagedPolicy::NOUN, &policy.name)?;
         check_path(&policy.path)?;
-        check_document(document)?;
+        let document = checked_document(document)?;
         let mut policy = ManagedPolicy {
             updated_ms: policy.created_ms,
             default_version: 1,
@@ -53,7 +55,7 @@ impl Directory {
             versions: vec![PolicyVersion {
                 number: 1,
                 created_ms: policy.created_ms,
-                document: document.to_owned(),
+                document,
             }],
             ..policy.clone()
         };
@@ -119,7 +121,7 @@ impl Directory {
         is_default: bool,
     ) -> Result<PolicyVersion, IamError> {
         let policy = self.edit_policy(arn)?;
-        check_document(document)?;
+        let document = checked_document(document)?;
         if policy.versions.len() >= VERSIONS_MAX {
             let message =
                 format!("A managed policy has at most {VERSIONS_MAX} versions. Delete one first.");
@@ -130,7 +132,7 @@ impl Directory {
         let version = PolicyVersion {
             number: policy.last_version,
             created_ms: now_ms,
-            document: document.to_owned(),
+            document,
         };
         policy.versions.push(version.clone());
         if is_default {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_policy::{Fault, Place, Policy, minio};
+use cairn_policy::{Fault, Place, Policy, minio, normalise_policy};
 
 use super::builtin::{self, BuiltIn};
 use super::directory::{Directory, Kept};
@@ -96,9 +96,10 @@ impl Directory {
         check_name("policy", name)?;
         self.check_unless_expiry(name)?;
         let holder = self.edit::<T>(holder)?;
-        Policy::parse_new(document, Place::Identity)?;
+        let document = normalise_policy(document);
+        Policy::parse_new(&document, Place::Identity)?;
         let policies = holder.policies_mut();
-        policies.inline.insert(name.to_owned(), document.to_owned());
+        policies.inline.insert(name.to_owned(), document);
         let lengths = policies.named().map(|(_, text)| length(text));
         if lengths.sum::<usize>() > T::INLINE_LEN_MAX {
             let message = format!(

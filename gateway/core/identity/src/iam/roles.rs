@@ -1,6 +1,6 @@
 //! Roles and identity providers.
 
-use cairn_policy::{Place, Policy};
+use cairn_policy::{Place, Policy, normalise_issuer, normalise_policy};
 
 use super::directory::Directory;
 use super::documents::{ProviderDocument, Record as _, RoleDocument, Tag};
@@ -40,8 +40,9 @@ impl Directory {
         check_name(RoleDocument::NOUN, &role.name)?;
         check_path(&role.path)?;
         check_role(role)?;
-        Policy::parse_new(&role.trust, Place::Trust)?;
         let mut role = role.clone();
+        role.trust = normalise_policy(&role.trust);
+        Policy::parse_new(&role.trust, Place::Trust)?;
         add_tags(&mut role.tags, tags)?;
         self.add(role)
     }
@@ -70,8 +71,9 @@ impl Directory {
     /// `NoSuchEntity`, `MalformedPolicyDocument`, `LimitExceeded`.
     pub fn set_trust(&mut self, name: &str, document: &str) -> Result<(), IamError> {
         let role = self.edit::<RoleDocument>(name)?;
-        Policy::parse_new(document, Place::Trust)?;
-        document.clone_into(&mut role.trust);
+        let document = normalise_policy(document);
+        Policy::parse_new(&document, Place::Trust)?;
+        role.trust = document;
         Ok(())
     }
 
@@ -99,7 +101,7 @@ impl Directory {
         let missing = || IamError::missing(ProviderDocument::NOUN, arn);
         let address = arn.strip_prefix(&start).ok_or_else(missing)?;
         let found = self
-            .find::<ProviderDocument>(address)
+            .find::<ProviderDocument>(normalise_issuer(address))
             .map_err(|_| missing())?;
         Ok(found.address.clone())
     }

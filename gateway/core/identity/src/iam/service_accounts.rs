@@ -14,7 +14,9 @@
 use std::sync::Arc;
 
 use cairn_objects::{S3Error, SecretKey, Timestamp};
-use cairn_policy::{CopiedUser, Delegation, Place, Policy, PrincipalNames, ServiceAccount, minio};
+use cairn_policy::{
+    CopiedUser, Delegation, Place, Policy, PrincipalNames, ServiceAccount, minio, normalise_policy,
+};
 use cairn_sites::denials::only_denials;
 
 use super::directory::{Directory, Kept as _};
@@ -200,7 +202,7 @@ impl Directory {
         new: &NewServiceAccount,
         stamp: &Stamp,
     ) -> Result<&mut UserDocument, IamError> {
-        check_policy(new.policy.as_deref())?;
+        let policy = new.policy.as_deref().map(checked_policy).transpose()?;
         let owner = Some(new.owner_name.as_str()).filter(|name| !name.is_empty());
         let mut user = UserDocument {
             id: stamp.id("AIDA"),
@@ -209,7 +211,7 @@ impl Directory {
             created_ms: stamp.now_ms,
             ..UserDocument::default()
         };
-        user.act_for(&new.owner_id, new.policy.as_deref());
+        user.act_for(&new.owner_id, policy.as_deref());
         self.create_user(&user, &new.tags)?;
         let who = Who::Named(user.name);
         let secret_key = String::from_utf8_lossy(new.secret_key.as_bytes());
@@ -225,7 +227,7 @@ impl Directory {
     /// # Errors
     /// `AccessDenied` if the caller could not have created the key, `NoSuchEntity`, `MalformedPolicyDocument`.
     pub fn set_own_policy(&mut self, name: &str, policy: Option<&str>) -> Result<(), IamError> {
-        check_policy(policy)?;
+        let policy = policy.map(checked_policy).transpose()?;
         let account = Arc::clone(self.find::<UserDocument>(name)?);
         self.check_creator(&account)?;
         self.creator.check_expiry(account.expiry_of(name))?;
@@ -244,7 +246,7 @@ impl Directory {
             changed.retain_permissions(|one| PolicySet::is_reserved(one) || !is_copied(one));
         }
         changed.policies.inline.remove(minio::OWN_POLICY);
-        changed.act_for(owner_id, policy);
+        changed.act_for(owner_id, policy.as_deref());
         Ok(())
     }
 
@@ -364,11 +366,11 @@ impl Directory {
     }
 }
 
-fn check_policy(policy: Option<&str>) -> Result<(), IamError> {
-    if let Some(policy) = policy {
-        Policy::parse_new(policy, Place::Identity)?;
-    }
-    Ok(())
+/// Checks a policy, and returns the form in which it is stored.
+fn checked_policy(policy: &str) -> Result<String, IamError> {
+    let policy = normalise_policy(policy);
+    Policy::parse_new(&policy, Place::Identity)?;
+    Ok(policy)
 }
 
 #[cfg(test)]

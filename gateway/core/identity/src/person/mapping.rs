@@ -6,6 +6,7 @@
 use std::sync::{Arc, OnceLock};
 
 use cairn_boxed::boxed;
+use cairn_policy::split_issuer;
 
 use super::digest;
 use crate::caller::Origin;
@@ -84,6 +85,12 @@ impl ProviderDocument {
         format!("{scheme}://{}", self.address)
     }
 
+    /// Returns whether the provider signs tokens in the name of an issuer. The letter case counts, because the path of an
+    /// issuer can name a tenant.
+    pub fn signs_for(&self, issuer: &str) -> bool {
+        split_issuer(issuer) == Some((self.address.as_str(), self.is_plain))
+    }
+
     /// Returns the rule that maps claims to policies. There is none if two sites have set different rules at the same time.
     #[must_use]
     pub fn claim_rule(&self) -> Option<&ClaimRule> {
@@ -123,28 +130,13 @@ impl ClaimRule {
     }
 }
 
-/// Returns the address of an issuer, and whether its scheme is `http`.
-fn split_issuer(issuer: &str) -> Option<(&str, bool)> {
-    let (address, is_plain) = match issuer.strip_prefix("https://") {
-        Some(address) => (address, false),
-        None => (issuer.strip_prefix("http://")?, true),
-    };
-    Some((address.trim_end_matches('/'), is_plain))
-}
-
-/// Returns whether a provider signs tokens in the name of an issuer. The letter case counts, because the path of an issuer
-/// can name a tenant.
-fn signs_for(provider: &ProviderDocument, issuer: &str) -> bool {
-    split_issuer(issuer) == Some((provider.address.as_str(), provider.is_plain))
-}
-
 /// Returns the provider of an account that signs tokens in the name of an issuer.
 pub(crate) fn provider_of<'d>(
     directory: &'d Directory,
     issuer: &str,
 ) -> Option<&'d Arc<ProviderDocument>> {
     let mut all = directory.named::<ProviderDocument>();
-    all.find(|provider| signs_for(provider, issuer))
+    all.find(|provider| provider.signs_for(issuer))
 }
 
 impl Identities {
@@ -165,7 +157,7 @@ impl Identities {
     pub fn mapped_provider(&self, all: &Directory, issuer: &str) -> Option<Arc<ProviderDocument>> {
         let stored = provider_of(all, issuer).filter(|provider| provider.maps_claims);
         let configured = self.configured_provider();
-        let configured = configured.filter(|provider| signs_for(provider, issuer));
+        let configured = configured.filter(|provider| provider.signs_for(issuer));
         stored.or(configured).cloned()
     }
 
@@ -175,9 +167,7 @@ impl Identities {
         let stored = all.named::<ProviderDocument>();
         let mut mapped: Vec<_> = stored.filter(|one| one.maps_claims).cloned().collect();
         if let Some(configured) = self.configured_provider()
-            && !mapped
-                .iter()
-                .any(|one| signs_for(one, &configured.issuer()))
+            && !mapped.iter().any(|one| one.signs_for(&configured.issuer()))
         {
             mapped.push(Arc::clone(configured));
         }
@@ -224,7 +214,7 @@ impl Identities {
     #[boxed]
     pub async fn unmap_claims(&self, origin: &Origin, issuer: &str) -> Result<(), IamError> {
         let configured = self.configured_provider();
-        if configured.is_some_and(|provider| signs_for(provider, issuer)) {
+        if configured.is_some_and(|provider| provider.signs_for(issuer)) {
             let message = "MINIO_IDENTITY_OPENID_CONFIG_URL names this provider. Remove the variable on every gateway first.";
             return Err(IamError::invalid(message));
         }

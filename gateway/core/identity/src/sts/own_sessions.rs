@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_objects::{Code, S3Error};
-use cairn_policy::{Place, Policy, Resource, minio};
+use cairn_policy::{Place, Policy, Resource, minio, normalise_policy};
 
 use super::error::{StsCode, StsError};
 use super::parameters::{PACKED_LEN_MAX, SessionParameters};
@@ -139,6 +139,7 @@ pub(crate) fn converted(text: &str) -> Result<String, StsError> {
     let policy =
         policy.map_err(|error| malformed(format!("The policy is not valid JSON: {error}.")))?;
     let policy = minio::convert_all(&policy).map_err(malformed)?.to_string();
+    let policy = normalise_policy(&policy);
     Policy::parse_new(&policy, Place::Identity)?;
     Ok(policy)
 }

@@ -1,6 +1,6 @@
 //! The parameters that all sessions have: duration, policies and tags.
 
-use cairn_policy::{Place, Policy};
+use cairn_policy::{Place, Policy, normalise_policy};
 
 use super::error::{StsCode, StsError};
 use crate::iam::{TAG_RULE, is_tag};
@@ -61,6 +61,7 @@ impl SessionParameters {
     /// `ValidationError`, `MalformedPolicyDocument`, `PackedPolicyTooLarge`.
     pub(super) fn check(&mut self) -> Result<u64, StsError> {
         if !self.policy.is_empty() {
+            self.policy = normalise_policy(&self.policy);
             Policy::parse(&self.policy, Place::Session)?.check_claims(Place::Session)?;
             self.policy = without_blanks(&self.policy);
         }

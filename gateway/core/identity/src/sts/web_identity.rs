@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use cairn_boxed::boxed;
 use cairn_objects::Timestamp;
-use cairn_policy::Caller;
+use cairn_policy::{Caller, normalise_issuer};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -44,7 +44,7 @@ pub struct IssuerKeys {
 
 impl IssuerKeys {
     fn signs_for(&self, issuer: &str) -> bool {
-        self.issuer.trim_end_matches('/') == issuer.trim_end_matches('/')
+        normalise_issuer(&self.issuer) == normalise_issuer(issuer)
     }
 }
 

@@ -5,7 +5,7 @@ use cairn_boxed::boxed;
 use cairn_digest::Sha256;
 use cairn_objects::settings::{BucketPolicy, Kind, PublicAccessBlock, Setting};
 use cairn_objects::{BucketName, Code, S3Error};
-use cairn_policy::{Place, Policy, denials_for};
+use cairn_policy::{Place, Policy, denials_for, normalise_policy};
 use cairn_wire::metadata as wire;
 use serde_json::{Map, Value};
 
@@ -87,7 +87,7 @@ fn denials(settings: &BucketSettings, from: &str, to: &str) -> Option<Vec<Map<St
     let Some(text) = denials_for(&policy.text, from, to).ok()? else {
         return Some(Vec::new());
     };
-    let mut policy: Map<String, Value> = serde_json::from_str(&text).ok()?;
+    let mut policy: Map<String, Value> = serde_json::from_str(&normalise_policy(&text)).ok()?;
     let mut statements: Vec<Map<String, Value>> =
         serde_json::from_value(policy.remove("Statement")?).ok()?;
     for statement in &mut statements {

@@ -18,7 +18,8 @@ use cairn_world::Clock;
 use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE};
 use http::{Method, Request, StatusCode, Uri};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Collected, Full, Limited};
+use serde_json::Value;
 
 use crate::outbound::{HttpClient, HttpServer, is_internal, is_special};
 use crate::trust::TrustedCertificates;
@@ -27,6 +28,8 @@ use crate::trust::TrustedCertificates;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The maximum length of a document.
 const DOCUMENT_LEN_MAX: usize = 256 << 10;
+/// The maximum number of characters that are shown of a provider's error.
+const ERROR_LEN_MAX: usize = 400;
 
 /// A document to read.
 #[derive(Clone, Copy, Debug)]
@@ -149,19 +152,40 @@ async fn read(wanted: Wanted<'_>) -> Result<Bytes, FetchError> {
     let client = HttpClient::new(HttpServer { host, port, tls }, may_reach);
     let response = client.send(request).await.map_err(String::from)?;
     let status = response.status();
+    let body = Limited::new(response.into_body(), DOCUMENT_LEN_MAX);
+    let body = body.collect().await.ok().map(Collected::to_bytes);
+    // Some token endpoints send their errors with the status 200.
+    if (status != StatusCode::OK || wanted.form.is_some())
+        && let Some(error) = body.as_deref().and_then(error_in)
+    {
+        return Err(FetchError::Failed(error));
+    }
     if status != StatusCode::OK {
         return Err(FetchError::Status(status));
     }
-    let body = Limited::new(response.into_body(), DOCUMENT_LEN_MAX);
-    let body = body.collect().await;
-    let body = body.map_err(|_| "its document is incomplete or too long".to_owned())?;
-    Ok(body.to_bytes())
+    Ok(body.ok_or_else(|| "its document is incomplete or too long".to_owned())?)
+}
+
+/// Describes the error response of OAuth in a document (RFC 6749, section 5.2).
+fn error_in(document: &[u8]) -> Option<String> {
+    let document: Value = serde_json::from_slice(document).ok()?;
+    describe_error(|name| document.get(name)?.as_str())
+}
+
+/// Describes the error in the fields of a provider's response in one line of limited length. Returns `None` without an error.
+pub fn describe_error<'t>(field: impl Fn(&str) -> Option<&'t str>) -> Option<String> {
+    let fields = ["error", "error_description"].into_iter().filter_map(field);
+    let texts: Vec<&str> = fields.filter(|text| !text.is_empty()).collect();
+    let shown: String = texts.join(": ").chars().take(ERROR_LEN_MAX).collect();
+    let shown = shown.replace(char::is_control, " ");
+    (!shown.is_empty()).then(|| format!("it answered \"{shown}\""))
 }
 
 /// Creates a GET, or a POST of a form.
 fn request(place: &Place, form: Option<Form<'_>>) -> Option<Request<Full<Bytes>>> {
+    // Kubernetes serves its keys only with the second type (RFC 7517).
     let mut request = Request::get(&place.path)
-        .header(ACCEPT, "application/json")
+        .header(ACCEPT, "application/json, application/jwk-set+json")
         .header(CONNECTION, "close");
     let mut body = Bytes::new();
     if let Some(form) = form {
@@ -179,7 +203,7 @@ fn request(place: &Place, form: Option<Form<'_>>) -> Option<Request<Full<Bytes>>
 /// Why a provider has returned no document.
 #[derive(Debug, PartialEq, Eq)]
 pub enum FetchError {
-    /// The provider has responded with this status.
+    /// The provider has responded with this status, and has not described an error.
     Status(StatusCode),
     /// Any other reason, for the operator.
     Failed(String),
@@ -214,6 +238,26 @@ mod tests {
             thumbprints: &[],
             form: None,
         })
+    }
+
+    #[test]
+    fn keys_are_accepted_in_their_own_media_type() {
+        let place = place("https://id.example.com/keys", false).unwrap();
+        let request = request(&place, None).unwrap();
+        let accepted = request.headers()[ACCEPT].to_str().unwrap();
+        assert!(accepted.contains("application/jwk-set+json"), "{accepted}");
+    }
+
+    #[test]
+    fn the_error_of_a_provider_is_one_short_line() {
+        let error = br#"{"error":"invalid_client","error_description":"Expired.\n\u001bRenew"}"#;
+        let expected = "it answered \"invalid_client: Expired.  Renew\"";
+        assert_eq!(error_in(error).unwrap(), expected);
+        let long = serde_json::json!({ "error": "é".repeat(10_000) }).to_string();
+        assert!(error_in(long.as_bytes()).unwrap().chars().count() < 2 * ERROR_LEN_MAX);
+        for other in [r#"{"id_token":"a","error":""}"#, "<html>", "[]"] {
+            assert_eq!(error_in(other.as_bytes()), None, "{other}");
+        }
     }
 
     #[test]

@@ -108,6 +108,7 @@ async fn a_provider_is_trusted_by_its_registered_thumbprint_only() {
     let (mut browser, _) = open_with(start().await, &["0".repeat(40)]).await;
     let got = browser.visit("/provider/begin").await;
     assert!(got.header("location").contains("UnknownIssuer"));
+    assert!(got.header("location").contains("thumbprint"));
 }
 
 #[tokio::test]
@@ -122,6 +123,7 @@ async fn a_user_signs_in_with_a_provider() {
     let form = provider.asked.lock().unwrap().clone();
     // Basic, with the base64 of console:s%2Fcret
     assert!(form.contains("Basic Y29uc29sZTpzJTJGY3JldA=="), "{form}");
+    assert!(!form.contains("client_id"), "{form}");
     assert!(
         form.contains("code=42&") && form.contains("code_verifier="),
         "{form}"
@@ -161,8 +163,8 @@ async fn a_session_lasts_for_as_long_as_the_provider_confirms_the_user() {
         let session = value(&browser.send(Method::GET, "/session", "").await);
         assert_ne!(session["caller"], Value::Null, "renewal {number}");
         let form = provider.asked.lock().unwrap().clone();
-        let sent = format!("grant_type=refresh_token&refresh_token=refresh-{number}&");
-        assert!(form.contains(&sent), "{form}");
+        let sent = format!("grant_type=refresh_token&refresh_token=refresh-{number}");
+        assert!(form.ends_with(&sent), "{form}");
         let listed = browser.send(Method::GET, "/s3/bucket", "").await;
         assert_eq!(listed.status, 200, "{}", listed.text());
     }
