@@ -132,7 +132,7 @@ pub(crate) async fn secure(
     let name = name.map_err(|_| "its host name is not valid".to_owned())?;
     let config = Arc::new(trusted.config()?);
     let secured = TlsConnector::from(config).connect(name, socket).await;
-    secured.map_err(|error| format!("TLS failed: {error}"))
+    secured.map_err(|error| trusted.explain(&error))
 }
 
 /// Returns a host and its port as they are in URLs and in the header `Host`: without the port that HTTP or HTTPS has

@@ -2,7 +2,7 @@
 //!
 //! Public authorities are trusted, as the operating system lists them. If it lists none, as in small
 //! container images, the list of Mozilla applies. A provider with a certificate of another authority
-//! needs a thumbprint: the SHA-1 of a certificate in the chain that it presents.
+//! needs a thumbprint: the SHA-1 of its own certificate, or of an authority in the chain that it presents.
 //!
 //! `openssl req -x509` creates a certificate that is also that of an authority. The checks of public certificates refuse it
 //! as the one of a server. It is accepted with its thumbprint, or if it is itself among the named authorities.
@@ -53,6 +53,21 @@ pub(crate) enum TrustedCertificates {
 }
 
 impl TrustedCertificates {
+    /// Says why a handshake has failed, and which thumbprint would help.
+    pub(crate) fn explain(&self, error: &std::io::Error) -> String {
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+        match (self, cause) {
+            (
+                Self::Thumbprints(_),
+                Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)),
+            ) => format!(
+                "TLS failed: {error}. Give the thumbprint of the server's own certificate. The thumbprint of a private CA \
+                 works only if the server presents the CA's certificate"
+            ),
+            _ => format!("TLS failed: {error}"),
+        }
+    }
+
     pub(crate) fn config(&self) -> Result<ClientConfig, String> {
         match self {
             Self::Public => config_with_authorities(&[]),
@@ -155,18 +170,21 @@ impl Verifier {
         let verifier = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&self.crypto));
         let verifier = verifier
             .build()
-            .map_err(|_| CertificateError::UnknownIssuer)?;
+            .map_err(|error| Error::General(error.to_string()))?;
         verifier.verify_server_cert(chain.0, chain.1, name, &[], now)
     }
 }
 
-/// Returns whether a certificate was refused because it is that of an authority. Its validity was checked before.
-fn is_of_authority(error: &Error) -> bool {
-    let Error::InvalidCertificate(CertificateError::Other(OtherError(why))) = error else {
-        return false;
-    };
-    let why = why.downcast_ref::<webpki::Error>();
-    why == Some(&webpki::Error::CaUsedAsEndEntity)
+/// Returns whether a certificate was refused because its issuer is unknown, or because it is that of an authority. In both
+/// cases, `webpki` has checked its validity before, but not its name.
+fn is_cured_by_pinning(error: &Error) -> bool {
+    match error {
+        Error::InvalidCertificate(CertificateError::UnknownIssuer) => true,
+        Error::InvalidCertificate(CertificateError::Other(OtherError(why))) => {
+            why.downcast_ref::<webpki::Error>() == Some(&webpki::Error::CaUsedAsEndEntity)
+        }
+        _ => false,
+    }
 }
 
 impl ServerCertVerifier for Verifier {
@@ -192,17 +210,19 @@ impl ServerCertVerifier for Verifier {
             let thumbprint = hex::encode(Sha1::digest(certificate));
             self.thumbprints.contains(&thumbprint) || self.named.contains(certificate)
         };
+        if is_pinned(&end_entity) {
+            // The rest of the chain does not matter for a pinned certificate.
+            let alone = self.verify(Arc::clone(&self.roots), (end_entity, &[]), server_name, now);
+            if alone.is_err_and(|error| is_cured_by_pinning(&error)) {
+                verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
+                return Ok(ServerCertVerified::assertion());
+            }
+        }
         pinned.add_parsable_certificates(presented.filter(is_pinned).cloned());
         if pinned.is_empty() {
             return by_roots;
         }
-        match self.verify(Arc::new(pinned), chain, server_name, now) {
-            Err(error) if is_of_authority(&error) && is_pinned(&end_entity) => {
-                verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
-                Ok(ServerCertVerified::assertion())
-            }
-            verified => verified,
-        }
+        self.verify(Arc::new(pinned), chain, server_name, now)
     }
 
     fn verify_tls12_signature(
@@ -235,7 +255,7 @@ impl ServerCertVerifier for Verifier {
 mod tests {
     use std::time::Duration;
 
-    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+    use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
 
     use super::*;
 
@@ -269,6 +289,52 @@ mod tests {
         let expired = of_authority(2_000);
         let thumbprint = hex::encode(Sha1::digest(&expired));
         assert!(!is_accepted(&expired, &thumbprint, "localhost"));
+    }
+
+    #[test]
+    fn a_certificate_of_a_private_authority_is_pinned_itself_or_through_the_presented_authority() {
+        // Both certificates get the same subject, as they do if the defaults of a tool are accepted twice.
+        let mut authority = CertificateParams::default();
+        authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let key = KeyPair::generate().unwrap();
+        let ca = authority.self_signed(&key).unwrap().der().clone();
+        let issuer = Issuer::new(authority, key);
+        let issue = |year| {
+            let mut wanted = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
+            wanted.not_after = date_time_ymd(year, 1, 1);
+            let made = wanted.signed_by(&KeyPair::generate().unwrap(), &issuer);
+            made.unwrap().der().clone()
+        };
+        let (valid, expired, sibling) = (issue(4_000), issue(2_000), issue(4_000));
+        let chain = std::slice::from_ref(&ca);
+        let now = UnixTime::since_unix_epoch(Duration::from_millis(NOW_MS));
+        for (case, own, presented, pinned, name, is_accepted) in [
+            ("own", &valid, &[][..], &valid, "localhost", true),
+            ("own with chain", &valid, chain, &valid, "localhost", true),
+            ("presented CA", &valid, chain, &ca, "localhost", true),
+            ("absent CA", &valid, &[], &ca, "localhost", false),
+            ("sibling", &sibling, chain, &valid, "localhost", false),
+            (
+                "copied",
+                &sibling,
+                std::slice::from_ref(&valid),
+                &valid,
+                "localhost",
+                false,
+            ),
+            ("other name", &valid, &[], &valid, "other.test", false),
+            ("other name of CA", &valid, chain, &ca, "other.test", false),
+            ("expired", &expired, &[], &expired, "localhost", false),
+            ("expired of CA", &expired, chain, &ca, "localhost", false),
+        ] {
+            let verifier = Verifier {
+                thumbprints: vec![hex::encode(Sha1::digest(pinned))],
+                ..Verifier::of(Arc::clone(&PUBLIC))
+            };
+            let name = ServerName::try_from(name).unwrap();
+            let verified = verifier.verify_server_cert(own, presented, &name, &[], now);
+            assert_eq!(verified.is_ok(), is_accepted, "{case}: {verified:?}");
+        }
     }
 
     /// Creates a certificate as `openssl req -x509` does. It is valid until a year.
