@@ -21,8 +21,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_objects::settings::Notification;
-use cairn_objects::{Code, S3Error};
+use cairn_objects::settings::{Notification, NotificationRule};
+use cairn_objects::{BucketName, Code, S3Error};
 use cairn_remote::notifications::{NotificationTarget, Outlet, outlet};
 use cairn_remote::tuning::NOTIFY_PATIENCE;
 use cairn_service::Service;
@@ -170,7 +170,7 @@ impl Notifications {
         service.clock.sleep(4 * crate::tuning::NOTIFY_EVERY).await;
     }
 
-    /// Checks that this gateway has the targets of a configuration, and sends a test message to each
+    /// Checks that this gateway has the targets of a configuration, and sends the test messages
     /// unless `is_skipped`. From then on, no event is missed.
     ///
     /// # Errors
@@ -184,7 +184,7 @@ impl Notifications {
         request: &str,
         is_skipped: bool,
     ) -> Result<(), S3Error> {
-        let targets = self.targets_of(notification)?;
+        let mut targets = self.targets_of(notification)?;
         for channel in &targets {
             // A target that is new gets its position in the change log.
             channel.reader(service).position(service).await?;
@@ -192,6 +192,8 @@ impl Notifications {
         if is_skipped {
             return Ok(());
         }
+        let tested = arns_to_test(service, notification, bucket).await?;
+        targets.retain(|channel| tested.iter().any(|arn| channel.is_named_by(arn)));
         if !targets.is_empty() {
             let views = &service.path.views;
             views.require_released("sends no test message").await?;
@@ -200,6 +202,29 @@ impl Notifications {
         let tested = join_all(targets.into_iter().map(test)).await;
         tested.into_iter().collect()
     }
+}
+
+/// Returns the ARNs in a configuration whose targets must accept a test message.
+///
+/// MinIO sends no such message, so its deployments add rules before the receiver runs. Its clients also send the bucket's
+/// other rules again, which have Cairn's form of the ARN after an import.
+async fn arns_to_test<'n>(
+    service: &Service,
+    notification: &'n Notification,
+    bucket: &str,
+) -> Result<Vec<&'n str>, S3Error> {
+    let arns = notification.rules().map(NotificationRule::target);
+    let (of_minio, mut tested): (Vec<_>, Vec<_>) =
+        arns.partition(|arn| arn.starts_with("arn:minio:"));
+    if !of_minio.is_empty()
+        && let Some(settings) = service
+            .settings_of(&BucketName::parse_readable(bucket)?)
+            .await?
+        && let Some(stored) = &settings.notification
+    {
+        tested.retain(|arn| stored.rules().all(|rule| rule.target() != *arn));
+    }
+    Ok(tested)
 }
 
 /// Sends a test message.

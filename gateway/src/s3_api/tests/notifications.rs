@@ -283,6 +283,28 @@ async fn private_addresses_need_permission() {
 }
 
 #[tokio::test]
+async fn a_rule_with_the_arn_of_minio_is_stored_while_its_receiver_is_down() {
+    let hook = Hook::open().await;
+    let removed = queue(TARGET, "ObjectRemoved:*");
+    let site = hook.site(&removed).await;
+    hook.status.store(503, Ordering::SeqCst);
+    for (arn, status) in [
+        (TARGET, 400),
+        ("arn:minio:sqs::other:webhook", 400),
+        ("arn:minio:sqs::hook:webhook", 200),
+    ] {
+        let rules = format!("{removed}{}", queue(arn, "ObjectCreated:*"));
+        let got = configure(&site, &rules, &[]).await;
+        assert_eq!(got.status, status, "{arn}: {}", got.text());
+    }
+    keep(&site);
+    put(&site, "key").await;
+    hook.status.store(200, Ordering::SeqCst);
+    until(&site, "the event", || !hook.events().is_empty()).await;
+    assert_eq!(hook.events()[0], event("ObjectCreated:Put", "key"));
+}
+
+#[tokio::test]
 async fn a_repeated_delivery_keeps_its_id_and_is_signed_with_a_new_time() {
     let attempts: Arc<Mutex<Vec<[String; 3]>>> = Arc::default();
     let seen = Arc::clone(&attempts);

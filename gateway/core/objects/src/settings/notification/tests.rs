@@ -88,6 +88,25 @@ fn rules_that_select_the_same_event_of_the_same_object_are_refused() {
 }
 
 #[test]
+fn only_a_repeated_rule_gets_the_message_that_mc_ignores() {
+    let (put, created) = (["s3:ObjectCreated:Put"], ["s3:ObjectCreated:*"]);
+    for (events, prefix, arn, is_repeated) in [
+        (&put, "a/", "arn:cairn:sqs:us-east-1:a:webhook", true),
+        (&put, "a/", "arn:minio:sqs::a:webhook", true),
+        (&put, "a/", "arn:minio:sqs::b:webhook", false),
+        (&put, "", "arn:minio:sqs::a:webhook", false),
+        (&created, "a/", "arn:minio:sqs::a:webhook", false),
+    ] {
+        let mut added = queue(events, prefix, "");
+        added["Queue"] = arn.into();
+        let refused = queues(&[queue(&put, "a/", ""), added]).unwrap_err();
+        assert!(refused.message().starts_with(OVERLAP), "{refused}");
+        let is_ignored = refused.message().contains(REPETITION);
+        assert_eq!(is_ignored, is_repeated, "{events:?} {prefix} {arn}");
+    }
+}
+
+#[test]
 fn rules_without_an_id_get_a_free_one() {
     let mut named = queue(&["s3:ObjectCreated:Put"], "", "");
     named["Id"] = "rule-1".into();
