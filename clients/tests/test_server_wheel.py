@@ -14,6 +14,9 @@ import os
 import boto3
 import pytest
 
+boto3.setup_default_session(aws_access_key_id="other", aws_secret_access_key="other")
+SESSION_OF_IMPORT = boto3.DEFAULT_SESSION
+
 
 @pytest.mark.parametrize("turn", range(2))
 def test_each_test_begins_with_the_declared_buckets(cairn_s3, turn):
@@ -26,7 +29,12 @@ def test_each_test_begins_with_the_declared_buckets(cairn_s3, turn):
 def test_the_clients_of_an_application_reach_the_store(cairn_store):
     assert os.environ["AWS_ENDPOINT_URL"] == cairn_store.endpoint
     boto3.Session().client("s3").head_bucket(Bucket="uploads")
+    boto3.client("s3").head_bucket(Bucket="uploads")
     assert cairn_store.client("iam").list_users()["Users"] == []
+
+
+def test_the_default_session_is_restored():
+    assert boto3.DEFAULT_SESSION is SESSION_OF_IMPORT
 
 
 def test_a_failed_start_is_an_error():
@@ -59,5 +67,5 @@ def test_the_installed_wheel_serves_a_test_suite(tmp_path):
     assert version == run(site / "bin/cairn", "--version") == run(program, "--version")
     (tmp_path / "pytest.ini").write_text("[pytest]\ncairn_args = --buckets uploads\n")
     (tmp_path / "test_user.py").write_text(USER_TESTS)
-    assert "4 passed" in run(sys.executable, "-m", "pytest", "test_user.py", cwd=tmp_path, env=variables)
+    assert "5 passed" in run(sys.executable, "-m", "pytest", "test_user.py", cwd=tmp_path, env=variables)
     assert list(temporary.glob("cairn-dev-*")) == []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -48,6 +49,9 @@ def cairn_store(cairn_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> Dev
         monkeypatch.delenv(name, raising=False)
     for name, value in cairn_server.environment.items():
         monkeypatch.setenv(name, value)
+    # boto3.client() keeps the credentials and the region that its default session has read first.
+    with suppress(ImportError):
+        monkeypatch.setattr("boto3.DEFAULT_SESSION", None)
     return cairn_server
 
 
