@@ -266,10 +266,7 @@ mod tests {
     }
 
     fn cors(rules: Vec<CorsRule>) -> Result<Cors, S3Error> {
-        let cors = Cors {
-            rules,
-            ..Cors::default()
-        };
+        let cors = Cors { rules };
         cors.checked()
     }
 

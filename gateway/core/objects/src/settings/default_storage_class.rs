@@ -27,7 +27,6 @@ impl Check for DefaultStorageClass {
     fn checked(self) -> Result<Self, S3Error> {
         Ok(Self {
             class: storage_class::parse(self.class.trim())?,
-            ..self
         })
     }
 }

@@ -39,7 +39,6 @@ impl OwnershipControls {
             rule: OwnershipRule {
                 ownership: known.unwrap_or(ownership).to_owned(),
             },
-            ..Self::default()
         }
     }
 

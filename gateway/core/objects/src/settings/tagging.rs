@@ -46,7 +46,6 @@ impl Tagging {
     pub fn of(tags: Vec<Tag>) -> Result<Self, S3Error> {
         let tagging = Self {
             set: TagSet { tags },
-            ..Self::default()
         };
         tagging.checked()
     }
