@@ -13,12 +13,12 @@ from zlib import crc32
 
 from s3 import TIMEOUT
 
+RESET, TRUNCATED = "reset", "truncated"
+TIMED_OUT, CONFLICT, INSIDE_200 = "400 RequestTimeout", "409 OperationAborted", "200 InternalError"
 # A status without a code comes from a load balancer, with a page instead of an S3 error.
-EVERYWHERE = ["500 InternalError", "502", "503 SlowDown", "503 ServiceUnavailable", "504", "408", "429"]
-EVERYWHERE += ["400 RequestTimeout", RESET := "reset"]
-CONFLICT, INSIDE_200, TRUNCATED = "409 OperationAborted", "200 InternalError", "truncated"
+EVERYWHERE = ["500 InternalError", "502", "503 SlowDown", "503 ServiceUnavailable", "504", "408", "429", RESET]
 # This many rounds give each kind of request each of its errors.
-ROUNDS = len(EVERYWHERE) + 3
+ROUNDS = len(EVERYWHERE) + 4
 # The parameters that do not make another kind of request.
 ARGUMENTS = {"prefix", "delimiter", "encoding-type", "max-keys", "max-parts", "max-uploads", "max-buckets", "x-id"}
 ARGUMENTS |= {"continuation-token", "start-after", "fetch-owner", "key-marker", "version-id-marker", "versionId"}
@@ -39,6 +39,8 @@ def kind_of(method, target, headers):
 def errors_of(kind):
     is_write, is_copy = not kind.startswith(("GET", "HEAD")), kind.endswith(" copy")
     applies = {
+        # The response to a HEAD has no error code, so a client cannot tell this 400 from a permanent one.
+        TIMED_OUT: not kind.startswith("HEAD"),
         CONFLICT: is_write,
         INSIDE_200: is_copy or kind == "POST object?uploadId",
         TRUNCATED: is_copy or kind.startswith(("GET", "POST")),
