@@ -5,6 +5,7 @@ pub(crate) mod anonymous;
 use cairn_objects::Code;
 use cairn_objects::settings::{Kind, Setting};
 use cairn_s3::Head;
+use cairn_s3::api::bucket_setting::{AWS_MEANING, POLICY_MEANING};
 use cairn_s3::api::{Response, bucket_setting};
 use cairn_transfer::{HeaderList, RemoteStore, StoreAnswer, TransferError};
 use ureq::http;
@@ -42,6 +43,13 @@ impl RemoteBucket<'_> {
     /// Replaces or removes the policy.
     pub(crate) fn set_policy(self, text: Option<&str>) -> Result<(), Fatal> {
         self.set_document(Kind::BucketPolicy.parameter(), text, HeaderList::new())
+    }
+
+    /// Makes a bucket from MinIO read later policies as AWS does. Its present policy keeps its effect.
+    pub(crate) fn switch_to_aws_policies(self) -> Result<(), Fatal> {
+        let headers = HeaderList::from([(POLICY_MEANING.to_owned(), AWS_MEANING.to_owned())]);
+        let stored = self.policy()?;
+        self.set_document(Kind::BucketPolicy.parameter(), stored.as_deref(), headers)
     }
 
     /// Returns a setting, if the bucket has it.

@@ -1,6 +1,7 @@
 //! The version of an object that a request means.
 
 use cairn_requests::HttpConditions;
+use cairn_s3::api::bucket_setting::POLICY_MEANING;
 use cairn_s3::api::configuration;
 use cairn_s3::as_of::{self, AS_OF};
 use cairn_s3::sigv4::is_unsigned;
@@ -37,10 +38,13 @@ pub(crate) fn time(head: &HttpConditions) -> Result<Option<Timestamp>, S3Error> 
     let Some(op) = head.op.filter(|_| as_of::has_own(head)) else {
         return Ok(None);
     };
-    let has_salt =
-        matches!(op, Op::GetObject | Op::HeadObject) && head.headers().contains_key(SALT_MODE);
-    let time =
-        as_of::requested_beside(head, op, head.now, has_salt.then_some(SALT_MODE).as_slice())?;
+    let own_header = match op {
+        Op::GetObject | Op::HeadObject => Some(SALT_MODE),
+        Op::PutBucketPolicy | Op::DeleteBucketPolicy => Some(POLICY_MEANING),
+        _ => None,
+    };
+    let own_header = own_header.filter(|name| head.headers().contains_key(*name));
+    let time = as_of::requested_beside(head, op, head.now, own_header.as_slice())?;
     if time.is_some() && head.headers().contains_key(AS_OF) && is_unsigned(head) {
         let message = format!("Anonymous requests can name {AS_OF} only in the query.");
         return Err(S3Error::because(Code::InvalidRequest, message));

@@ -21,13 +21,20 @@ pub(crate) enum AnonymousCommand {
 pub(crate) struct SetAnonymousArgs {
     /// What clients without credentials can do
     #[arg(value_name = "ACCESS", ignore_case = true, value_parser = level())]
-    pub(crate) level: AnonymousLevel,
+    pub(crate) level: WantedLevel,
     /// Remove the statements of the bucket policy that allow more, instead of failing
     #[arg(long)]
     pub(crate) force: bool,
+    /// Make a bucket that came from MinIO read later bucket policies as AWS does, so that they also apply to users. This cannot
+    /// be undone
+    #[arg(long, required_if_eq("level", "keep"))]
+    pub(crate) aws_policies: bool,
     #[command(flatten)]
     pub(crate) target: OneBucketArgs,
 }
+
+/// `None` keeps the present access. Without the alias, clap would make the argument optional.
+type WantedLevel = Option<AnonymousLevel>;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LifecycleCommand {
@@ -64,14 +71,17 @@ pub(crate) struct ExpireArgs {
     pub(crate) access: PresentAccessArgs,
 }
 
-fn level() -> impl TypedValueParser<Value = AnonymousLevel> {
+fn level() -> impl TypedValueParser<Value = WantedLevel> {
     let names = [
         PossibleValue::new("none").alias("private").help("Nothing"),
         PossibleValue::new("read").help("Get objects"),
         PossibleValue::new("download").help("Get and list objects"),
         PossibleValue::new("upload").help("Write and delete objects"),
         PossibleValue::new("public").help("Get, list, write and delete objects"),
+        PossibleValue::new("keep").help("The same as now, for use with --aws-policies"),
     ];
-    PossibleValuesParser::new(names)
-        .try_map(|name| serde_json::from_value(name.to_ascii_lowercase().into()))
+    PossibleValuesParser::new(names).try_map(|name| match name.to_ascii_lowercase().as_str() {
+        "keep" => Ok(None),
+        name => serde_json::from_value(name.into()).map(Some),
+    })
 }

@@ -2,6 +2,7 @@
 
 use cairn_api::anonymous::AnonymousReport;
 use cairn_declarations::buckets::anonymous::{LevelError, WiderStatements, with_level};
+use cairn_policy::AnonymousLevel;
 
 use super::objects::with_store;
 use crate::Fatal;
@@ -34,24 +35,41 @@ fn set(
     bucket: RemoteBucket<'_>,
     args: &SetAnonymousArgs,
 ) -> Result<Option<AnonymousReport>, Fatal> {
+    let report = match args.level {
+        Some(level) => set_level(bucket, level, args)?,
+        None => bucket.anonymous_access()?,
+    };
+    if args.aws_policies {
+        bucket.switch_to_aws_policies()?;
+        console::notice(
+            "From now on, a new policy of this bucket also applies to users, as on AWS.",
+        );
+    }
+    Ok(report)
+}
+
+fn set_level(
+    bucket: RemoteBucket<'_>,
+    level: AnonymousLevel,
+    args: &SetAnonymousArgs,
+) -> Result<Option<AnonymousReport>, Fatal> {
     let wider = if args.force {
         WiderStatements::Remove
     } else {
         WiderStatements::Refuse
     };
     let stored = bucket.policy()?;
-    let wanted =
-        with_level(stored.as_deref(), bucket.name, args.level, wider).map_err(|error| {
-            let remedy = match error {
-                LevelError::InvalidPolicy(_) => "",
-                LevelError::WiderStatement(_) => ". --force removes such statements",
-            };
-            Fatal::new(
-                "nothing was changed",
-                printable(&format!("{error}{remedy}")),
-            )
-        })?;
-    bucket.prepare_level(args.level)?;
+    let wanted = with_level(stored.as_deref(), bucket.name, level, wider).map_err(|error| {
+        let remedy = match error {
+            LevelError::InvalidPolicy(_) => "",
+            LevelError::WiderStatement(_) => ". --force removes such statements",
+        };
+        Fatal::new(
+            "nothing was changed",
+            printable(&format!("{error}{remedy}")),
+        )
+    })?;
+    bucket.prepare_level(level)?;
     if wanted.text != stored {
         bucket.set_policy(wanted.text.as_deref())?;
     }
@@ -60,7 +78,7 @@ fn set(
             "Removed from the bucket policy: {statement}"
         )));
     }
-    bucket.confirm_level(args.level, |_| false)
+    bucket.confirm_level(level, |_| false)
 }
 
 fn print(report: &AnonymousReport) {

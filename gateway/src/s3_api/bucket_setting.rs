@@ -1,5 +1,7 @@
 //! `GET`, `PUT` and `DELETE` of a bucket's settings, such as `/bucket?cors`
 
+use cairn_import::{MeaningChange, change_bucket_policy, policy_for_minio_clients};
+use cairn_s3::api::bucket_setting::{AWS_MEANING, POLICY_MEANING};
 use cairn_s3::api::{Response, bucket_setting, configuration};
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
@@ -9,6 +11,7 @@ use crate::call::Call;
 pub(super) async fn answer(call: &Call, kind: Kind, document: &[u8]) -> Result<Response, S3Error> {
     let (service, access) = (call.service(), call.permit()?);
     match call.op.method() {
+        _ if kind == Kind::BucketPolicy => Box::pin(answer_policy(call, document)).await,
         "PUT" if kind == Kind::Website && call.gateway.sites.is_empty() => {
             let message = "This gateway serves no websites, so the configuration would have no effect. Start it \
                            with --website-domain.";
@@ -37,6 +40,41 @@ pub(super) async fn answer(call: &Call, kind: Kind, document: &[u8]) -> Result<R
         }
         _ => bucket_setting::render(&service.setting(access, kind).await?),
     }
+}
+
+/// Reads or changes the policy, which has other rules in a bucket that came from MinIO.
+async fn answer_policy(call: &Call, document: &[u8]) -> Result<Response, S3Error> {
+    let (service, access, kind) = (call.service(), call.permit()?, Kind::BucketPolicy);
+    if call.op.method() == "GET" {
+        // Other clients get the stored conditions, so that a copy of the policy has the same effect in any bucket.
+        let agent = call.head.headers().get(http::header::USER_AGENT);
+        let is_minio_client = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"MinIO"));
+        return bucket_setting::render(&match service.setting(access, kind).await? {
+            Setting::BucketPolicy(stored) if is_minio_client => {
+                Setting::BucketPolicy(policy_for_minio_clients(service, access, stored).await?)
+            }
+            stored => stored,
+        });
+    }
+    let change = match call.head.header(POLICY_MEANING)? {
+        None => MeaningChange::Keep,
+        Some(AWS_MEANING) => MeaningChange::SwitchToAws,
+        Some(other) => {
+            let message = "The only meaning that can be chosen is aws.";
+            return Err(S3Error::argument(POLICY_MEANING, other, message));
+        }
+    };
+    if call.op.method() == "DELETE" {
+        change_bucket_policy(service, access, None, change).await?;
+        return Ok(configuration::removed());
+    }
+    let setting = bucket_setting::parse(kind, &call.head, document)?;
+    let response = bucket_setting::stored(&setting);
+    let Setting::BucketPolicy(policy) = setting else {
+        return Err(S3Error::new(Code::InternalError));
+    };
+    change_bucket_policy(service, access, Some(policy), change).await?;
+    Ok(response)
 }
 
 /// Stores the replication rules of a bucket after a test object has arrived in each destination.

@@ -48,6 +48,12 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
     let mut page = match call.service().identities.check_bucket_list(&call.origin)? {
         BucketList::All => call.service().list_buckets(user, list.clone()).await?,
         BucketList::Accessible => accessible(call, &list).await?,
+        BucketList::AccessibleIfFromMinio(denial) => {
+            if !cairn_import::sees_bucket_from_minio(call.service(), &call.origin).await? {
+                return Err(denial);
+            }
+            accessible(call, &list).await?
+        }
     };
     cairn_bucket_snapshots::list_aliases(call.service(), &call.origin, &list, &mut page).await?;
     let output = ListBucketsOutput {

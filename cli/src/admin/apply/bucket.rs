@@ -4,6 +4,7 @@ use cairn_api::routes;
 use cairn_declarations::buckets::{BucketDeclaration, BucketEntry};
 use cairn_objects::Code;
 use cairn_objects::settings::Setting;
+use cairn_policy::minio::PolicyDocument;
 use cairn_s3::api::{Response, object_lock};
 use cairn_transfer::{BucketVersioning, RemoteStore, StoreOptions};
 
@@ -41,11 +42,10 @@ pub(super) fn apply(client: &Client, entry: &BucketEntry) -> Result<Outcome, Fat
         Setting::BucketPolicy(policy) => Some(policy.text.as_str()),
         _ => None,
     });
-    let policy_outcome = if stored.as_deref() == wanted {
-        Outcome::Unchanged
-    } else {
-        Outcome::Updated
-    };
+    // A bucket from MinIO stores a repeated policy with a condition in each statement.
+    let translated = wanted.and_then(PolicyDocument::parse);
+    let translated = translated.map(|policy| policy.for_anonymous_only());
+    let before = stored.clone();
     // The policy comes last, because it may deny the other changes.
     let others = match set_all_but_policy(bucket, entry, &declared, &mut outcome) {
         Err(error) if error.has_code(DENIED) && entry.has_policy() && stored.is_some() => {
@@ -69,7 +69,13 @@ pub(super) fn apply(client: &Client, entry: &BucketEntry) -> Result<Outcome, Fat
             grant.statement.is_some() && entry.has_policy()
         })?;
     }
-    Ok(outcome.max(policy_outcome))
+    let is_unchanged = before.as_deref() == wanted
+        || (before.is_some() && before == translated && bucket.policy()? == before);
+    Ok(if is_unchanged {
+        outcome
+    } else {
+        outcome.max(Outcome::Updated)
+    })
 }
 
 fn with_advice(error: Fatal) -> Fatal {

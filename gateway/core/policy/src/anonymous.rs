@@ -326,10 +326,10 @@ fn objects_covered(pattern: &ResourcePattern, bucket: &str) -> Extent {
 }
 
 /// The condition values of the caller, which are the same in all anonymous requests.
-struct AnonymousCaller;
+pub(crate) struct AnonymousCaller;
 
 impl AnonymousCaller {
-    fn decides(key: &Key) -> bool {
+    pub(crate) fn decides(key: &Key) -> bool {
         use Plain::{
             FederatedProvider, PrincipalAccount, PrincipalArn, PrincipalServiceName, PrincipalType,
             SourceAccount, SourceArn, UserId, UserName,

@@ -13,6 +13,17 @@ pub use address::AddressRange;
 pub(crate) use operator::Operator;
 pub(crate) use values::{Values, any};
 
+/// Returns one text for all notations of a value.
+pub(crate) fn canonical_value(operator: &str, value: String) -> String {
+    let canonical = match Operator::parse(operator).map(|operator| operator.test) {
+        Some(operator::Test::Address) => AddressRange::parse(&value).map(AddressRange::network),
+        Some(operator::Test::Date(_)) => time::parse(&value).map(|time| time.to_string()),
+        Some(operator::Test::Bool | operator::Test::Null) => Some(value.to_ascii_lowercase()),
+        _ => None,
+    };
+    canonical.unwrap_or(value)
+}
+
 /// The values of one key under one operator.
 #[derive(Debug)]
 pub(crate) struct Condition {

@@ -5,6 +5,7 @@
 //! ```
 
 mod accepted;
+mod bucket_policy;
 mod canned;
 mod convert;
 mod credentials;
@@ -12,6 +13,7 @@ mod elements;
 mod services;
 mod user_name;
 
+pub use bucket_policy::{PolicyDocument, with_anonymous_condition, without_anonymous_condition};
 pub use canned::{canned, canned_names};
 pub use convert::{Converted, all, convert, convert_all, denies};
 pub use elements::{sorted, statements};

@@ -216,7 +216,7 @@ impl Bucket<'_> {
         let service = self.service;
         let request = self
             .source_id
-            .request(service, self.origin, self.to)
+            .request(service, self.origin, self.to, self.job)
             .await?;
         let permit = service
             .authorize(&request, BucketAction::PutBucketVersioning)
@@ -302,7 +302,7 @@ impl Bucket<'_> {
         let service = self.service;
         let request = self
             .source_id
-            .request(service, self.origin, self.to)
+            .request(service, self.origin, self.to, self.job)
             .await?;
         uploads::abort(service, &request, prefix).await?;
         // With a prefix, only some objects are wanted.
@@ -319,7 +319,10 @@ impl Bucket<'_> {
         }
         if let Some(bucket) = service.bucket(self.to).await? {
             ImportRecord::update(service, &bucket, |record| {
-                drop(record.filling_job.take_if(|job| job == self.job))
+                record.filling_job.take_if(|job| job == self.job);
+                if record.exempt_job == self.source_id.digest_with(self.job) {
+                    record.exempt_job.clear();
+                }
             })
             .await?;
         }

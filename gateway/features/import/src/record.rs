@@ -8,14 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_digest::Sha256;
 use cairn_identity::Origin;
 use cairn_model::limits::READER_LEN_MAX;
+use cairn_s3::settings::BucketPolicy;
 use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::Service;
 use cairn_service::access::{BucketPolicyUse, BucketRequest, Entry};
 use cairn_wire::metadata as wire;
 use serde::{Deserialize, Serialize};
 
+use crate::MINIO_VOLUME;
 use crate::handover::Handovers;
+use crate::minio_buckets::PolicyMeaning;
 use crate::settings::{SettingKind, SettingValue};
+use crate::takeover::job_name;
 
 /// The name of the bucket follows.
 const PREFIX: &str = "imports/buckets/";
@@ -54,19 +58,35 @@ impl SourceId {
         service: &Service,
         origin: &'a Origin,
         to: &'a BucketName,
+        job: &str,
     ) -> Result<BucketRequest<'a>, S3Error> {
         Ok(BucketRequest {
-            entry: self.entry(service, to).await?,
+            entry: self.entry(service, to, job).await?,
             ..BucketRequest::new(origin, to)
         })
     }
 
-    /// Exempts an import from the policy of its destination, if that policy is an unchanged copy from this source.
-    pub(crate) async fn entry(&self, service: &Service, to: &BucketName) -> Result<Entry, S3Error> {
-        if let Some(bucket) = service.bucket(to).await?
-            && let Some(policy) = &service.settings(&bucket).await?.policy
-            && ImportRecord::read(service, &bucket).await?.copied_policy
-                == self.digest_with(&policy.text)
+    /// Exempts a job from the policy of its destination during a takeover, if the policy was set after the job had begun, or if
+    /// the policy is an unchanged copy from this source.
+    pub(crate) async fn entry(
+        &self,
+        service: &Service,
+        to: &BucketName,
+        job: &str,
+    ) -> Result<Entry, S3Error> {
+        let Some(bucket) = service.bucket(to).await? else {
+            return Ok(Entry::Import(BucketPolicyUse::Applied));
+        };
+        let record = ImportRecord::read(service, &bucket).await?;
+        let settings = service.settings(&bucket).await?;
+        let is_takeover = *self == Self::new(MINIO_VOLUME, to.as_str())
+            && job == job_name(to.as_str())
+            && (record.sources.is_empty() || record.filling_job.is_some());
+        let is_copy =
+            |policy: &BucketPolicy| record.copied_policy == self.digest_with(&policy.text);
+        if is_takeover
+            || record.exempt_job == self.digest_with(job)
+            || settings.policy.as_ref().is_some_and(is_copy)
         {
             return Ok(Entry::Import(BucketPolicyUse::Ignored));
         }
@@ -89,6 +109,10 @@ pub(crate) struct ImportRecord {
     pub(crate) partial: BTreeSet<String>,
     /// See [`SourceId::digest_with`].
     pub(crate) copied_policy: String,
+    /// The digest of the source and the name of the unfinished job that no policy has bound at its start.
+    pub(crate) exempt_job: String,
+    /// Only a bucket from MinIO has this field. If an older gateway drops it, it is derived again where possible.
+    pub(crate) policy_meaning: Option<PolicyMeaning>,
     pub(crate) handovers: Handovers,
 }
 
@@ -144,6 +168,15 @@ impl ImportRecord {
             Code::ServiceUnavailable,
             "Another import is preparing the same bucket.",
         ))
+    }
+
+    /// Returns the names of the buckets that have a record, including deleted buckets.
+    pub(crate) async fn bucket_names(service: &Service) -> Result<Vec<String>, S3Error> {
+        let records = service.documents.list::<Self>(PREFIX).await?;
+        let names = records
+            .iter()
+            .map(|one| one.name.trim_start_matches(PREFIX));
+        Ok(names.map(str::to_owned).collect())
     }
 
     /// Returns the buckets that were imported only from one store, each with its source buckets in that store.

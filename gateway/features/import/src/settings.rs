@@ -2,15 +2,18 @@
 
 mod rules;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use cairn_api::imports::{OmissionKind, OmissionState};
 use cairn_api::usage::Quota;
 use cairn_jobs::Notifications;
 use cairn_objects::lock::DefaultRetention;
+use cairn_policy::minio::PolicyDocument;
 use cairn_remote::s3::{Ask, Listing, Store};
 use cairn_s3::api::{bucket_setting, object_lock};
 use cairn_s3::client::StoredVersion;
-use cairn_s3::settings::{Kind, Setting};
+use cairn_s3::settings::{BucketPolicy, Kind, Setting};
 use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::access::BucketAction;
 use cairn_service::{BucketAccess, Service};
@@ -148,6 +151,13 @@ impl SettingValue {
         }
     }
 
+    pub(crate) fn policy(&self) -> Option<&BucketPolicy> {
+        match self.document() {
+            Some(Setting::BucketPolicy(policy)) => Some(policy),
+            _ => None,
+        }
+    }
+
     /// Returns a text that is equal for settings with the same effect.
     pub(crate) fn digest(&self) -> String {
         match self {
@@ -160,7 +170,8 @@ impl SettingValue {
                 // MinIO returns the lists in policies and tags in a changing order.
                 let json: Value = match setting.as_ref() {
                     Setting::BucketPolicy(policy) => cairn_policy::minio::sorted(
-                        serde_json::from_str(&policy.text).unwrap_or(json),
+                        serde_json::from_str(&cairn_policy::normalise_policy(&policy.text))
+                            .unwrap_or(json),
                     ),
                     Setting::Tagging(_) => cairn_policy::minio::sorted(json),
                     _ => json,
@@ -332,10 +343,18 @@ impl SourceBucket<'_> {
                 let document = self.document(kind.parameter()).await?;
                 match kind {
                     _ if !is_setting(kind, &document) => None,
-                    Kind::BucketPolicy => SettingValue::unless_empty(parse(
-                        kind,
-                        &renamed(&document, self.name, to.as_str()),
-                    )?),
+                    Kind::BucketPolicy => {
+                        let mut text = renamed(&document, self.name, to.as_str());
+                        // The translation that the survey covers cannot change, and misses conditions on claims.
+                        if self.store.is_minio()
+                            && let Some(policy) =
+                                PolicyDocument::parse(&String::from_utf8_lossy(&text))
+                            && policy.differs_from_minio()
+                        {
+                            text = policy.for_anonymous_only().into();
+                        }
+                        SettingValue::unless_empty(parse(kind, &text)?)
+                    }
                     _ => {
                         let view = service.path.views.get().await?;
                         return rules::translate(
@@ -418,7 +437,41 @@ impl SourceBucket<'_> {
             );
             gaps.push(gap(OmissionKind::Setting, "policy", reason, remedy));
         }
+        gaps.extend(self.foreign_denials(access).await?);
         Ok(gaps)
+    }
+
+    /// Reports the Deny statements that name identities of the source. They lock out the identities that they should spare, or
+    /// miss those that they should bind.
+    async fn foreign_denials(&self, access: &BucketAccess) -> Result<Option<SettingGap>, S3Error> {
+        let identities = |text: &str| {
+            let policy = PolicyDocument::parse(text);
+            policy.map_or_else(BTreeSet::new, |policy| policy.identities_in_denials())
+        };
+        let owner = cairn_identity::owner_of(access.bucket()).to_string();
+        let stored = access.settings().policy.as_ref();
+        let mut here = identities(stored.map_or("", |policy| &policy.text));
+        here.retain(|name| !name.contains(&owner));
+        if here.is_empty() {
+            return Ok(None);
+        }
+        let there = match self.document("policy").await {
+            Ok(document) => identities(&String::from_utf8_lossy(&document)),
+            Err(error) if may_pass(&error) => return Err(error),
+            Err(_) => return Ok(None),
+        };
+        Ok(here.intersection(&there).next().map(|name| {
+            let reason = format!(
+                "A Deny statement of the policy names {name:.200} of the source, so it applies to other callers in Cairn, possibly to all."
+            );
+            let error = S3Error::because(Code::NotImplemented, reason);
+            SettingGap {
+                remedy: Some(format!(
+                    "Set a policy that names identities of Cairn with `aws s3api put-bucket-policy`, and accept this entry. The bucket's account is {owner}."
+                )),
+                ..SettingGap::new(OmissionKind::Rule, "policy", error)
+            }
+        }))
     }
 
     /// Returns whether the store does not implement bucket policies, like Garage.
@@ -457,7 +510,7 @@ fn usable(
                 "This gateway has no target with this name and type. Start it with --notify.";
             return Err(S3Error::because(Code::NotImplemented, message));
         }
-        *rules = std::mem::take(rules).with_targets(|arn| targets.find(arn));
+        *rules = std::mem::take(rules).with_targets(|arn| targets.find(arn))?;
     }
     Ok(SettingValue::unless_empty(setting))
 }

@@ -25,7 +25,7 @@ use super::{Import, Specification};
 pub const MINIO_VOLUME: &str = "minio-volume";
 
 /// Returns the same name at every start, so that an interrupted start leaves no second job.
-fn job_name(bucket: &str) -> String {
+pub(crate) fn job_name(bucket: &str) -> String {
     let name = format!("minio-{bucket}");
     if name.len() <= JOB_NAME_LEN_MAX && !name.contains('.') {
         return name;

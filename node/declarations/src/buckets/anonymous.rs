@@ -1,5 +1,6 @@
 //! Writes a level of anonymous access into a bucket policy.
 
+use cairn_policy::minio::{PolicyDocument, with_anonymous_condition, without_anonymous_condition};
 use cairn_policy::{
     AnonymousAccess, AnonymousGrant, AnonymousLevel, GrantSource, Place, Policy, PublicAccessBlock,
 };
@@ -63,7 +64,8 @@ pub fn with_level(
     let before = list(document.get("Statement"));
     let (mut statements, mut removed) = (Vec::new(), Vec::new());
     for (number, statement) in (1..).zip(&before) {
-        let is_unnamed_level = wider != WiderStatements::Keep && is_like_mc(statement, bucket);
+        let is_unnamed_level = wider != WiderStatements::Keep
+            && is_like_mc(&without_anonymous_condition(statement), bucket);
         if sid(statement).starts_with(SID_PREFIX) || is_unnamed_level {
             continue;
         }
@@ -79,7 +81,15 @@ pub fn with_level(
             }
         }
     }
-    statements.extend(statements_of(level, bucket));
+    // A grant for everybody would give users what the policy of a bucket from MinIO denies only to anonymous clients.
+    let is_anonymous_only = PolicyDocument::parse(json).is_some_and(|own| own.is_anonymous_only());
+    statements.extend(statements_of(level, bucket).map(|statement| {
+        if is_anonymous_only {
+            with_anonymous_condition(&statement)
+        } else {
+            statement
+        }
+    }));
     let text = if statements.is_empty() {
         None
     } else if statements == before {

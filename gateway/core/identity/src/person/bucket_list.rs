@@ -1,6 +1,7 @@
 //! The buckets that a caller may see in the list of its account.
 //!
 //! All persons share one account. As in MinIO, a person without `s3:ListAllMyBuckets` sees the buckets that its policies open.
+//! So does a user whose policies open a bucket that came from MinIO.
 
 use std::collections::BTreeSet;
 
@@ -11,12 +12,14 @@ use crate::access::{Circumstances, own_policies};
 use crate::{Identities, Origin};
 
 /// The buckets that a caller sees.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub enum BucketList {
     /// All buckets of its account.
     All,
     /// Those for which [`Identities::sees_bucket`] is true.
     Accessible,
+    /// The accessible buckets if any of them came from MinIO. Otherwise the caller gets this error, as on AWS.
+    AccessibleIfFromMinio(S3Error),
 }
 
 impl Identities {
@@ -27,10 +30,11 @@ impl Identities {
     pub fn check_bucket_list(&self, origin: &Origin) -> Result<BucketList, S3Error> {
         match self.decide_own(origin, "s3:ListAllMyBuckets", Resource::Buckets) {
             Ok(()) => Ok(BucketList::All),
-            Err(denied) if denied.is_explicit || origin.user.person().is_none() => {
+            Err(denied) if denied.is_explicit || origin.user.limited().is_none() => {
                 Err(denied.error)
             }
-            Err(_) => Ok(BucketList::Accessible),
+            Err(_) if origin.user.person().is_some() => Ok(BucketList::Accessible),
+            Err(denied) => Ok(BucketList::AccessibleIfFromMinio(denied.error)),
         }
     }
 

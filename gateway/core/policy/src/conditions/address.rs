@@ -27,6 +27,11 @@ impl AddressRange {
         self.0.contains(&address.to_canonical())
     }
 
+    /// The range in CIDR notation, without the bits of a host.
+    pub(super) fn network(self) -> String {
+        self.0.trunc().to_string()
+    }
+
     /// Whether the range is so broad that AWS considers it public.
     pub(crate) fn is_public(&self) -> bool {
         self.0.prefix_len() < if self.0.addr().is_ipv4() { 8 } else { 32 }

@@ -20,6 +20,11 @@ use crate::xml::write::{self, Writer};
 /// The name of the type of a grantee in stored settings. It is an attribute in XML.
 const GRANTEE_TYPE: &str = "@type";
 
+/// The header with which `PutBucketPolicy` and `DeleteBucketPolicy` switch a bucket from MinIO to [`AWS_MEANING`].
+pub const POLICY_MEANING: &str = "x-cairn-policy-meaning";
+/// The only value of [`POLICY_MEANING`].
+pub const AWS_MEANING: &str = "aws";
+
 /// The settings with operations of their own, and one that clients do not see.
 const APART: [Kind; 3] = [Kind::BucketAcl, Kind::Inventories, Kind::ImportSource];
 

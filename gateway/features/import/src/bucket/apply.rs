@@ -16,7 +16,7 @@ use crate::omissions::{Pass, SettingGap};
 use crate::record::ImportRecord;
 use crate::settings::SettingKind::{Document, Quota, Retention};
 use crate::settings::{SettingKind, SettingValue, Translated};
-use crate::{encryption, may_pass};
+use crate::{encryption, may_pass, minio_buckets};
 
 impl Bucket<'_> {
     pub(super) async fn source_setting(&self, kind: SettingKind) -> Result<Translated, S3Error> {
@@ -36,7 +36,7 @@ impl Bucket<'_> {
         let gaps = match self.apply(kind).await {
             Ok(gaps) => gaps,
             Err(error) if may_pass(&error) => return Err(error),
-            Err(error) if self.may_restrict(kind).await => {
+            Err(error) if self.may_restrict(kind).await? => {
                 let message = format!(
                     "The setting ?{setting} restricts the source bucket, but cannot be copied. Correct the cause, or give the bucket in Cairn such a setting yourself, and resume the job. {}",
                     error.message()
@@ -55,19 +55,20 @@ impl Bucket<'_> {
         Ok(())
     }
 
-    async fn may_restrict(&self, kind: SettingKind) -> bool {
-        match kind {
+    async fn may_restrict(&self, kind: SettingKind) -> Result<bool, S3Error> {
+        Ok(match kind {
             Document(
                 Kind::PublicAccessBlock | Kind::OwnershipControls | Kind::BucketEncryption,
             )
             | Retention => true,
             // MinIO's bucket policies apply only to anonymous clients, who have no access without a policy.
-            Document(Kind::BucketPolicy) => {
-                !self.source.store.is_minio()
-                    && self.source.contains("policy", "Deny").await.unwrap_or(true)
-            }
+            Document(Kind::BucketPolicy) if self.source.store.is_minio() => false,
+            Document(Kind::BucketPolicy) => match self.source.contains("policy", "Deny").await {
+                Err(error) if may_pass(&error) => return Err(error),
+                has_deny => has_deny.unwrap_or(true),
+            },
             Document(_) | Quota => false,
-        }
+        })
     }
 
     /// Copies a setting, and returns the rules that were left out.
@@ -78,6 +79,10 @@ impl Bucket<'_> {
             Err(error) if here.is_some() && !may_pass(&error) => return Ok(Vec::new()),
             there => there?,
         };
+        if kind == Document(Kind::BucketPolicy) && self.source.store.is_minio() {
+            let policy = there.value.as_ref().and_then(SettingValue::policy);
+            minio_buckets::remember(service, &access, self.job, policy).await?;
+        }
         let record = ImportRecord::read(service, access.bucket()).await?;
         // An unchanged copy that lacks rules is replaced, because Cairn may accept more of the rules now.
         if record.partial.contains(kind.parameter()) && there.value.is_some() {
@@ -97,6 +102,15 @@ impl Bucket<'_> {
             // An interrupted step or an earlier release may have copied the setting.
             (Some(own), Some(value)) => own.digest() == value.digest(),
             (Some(_), None) => false,
+            (None, None) if kind == Document(Kind::BucketEncryption) => {
+                let (store, name) = (self.source.store, self.source.name);
+                if let Some(setting) =
+                    encryption::automatic::substitute(service, store, name).await?
+                {
+                    self.put_document(&access, &setting).await?;
+                }
+                true
+            }
             (None, None) => true,
         };
         if is_copied {

@@ -3,7 +3,7 @@
 use cairn_job_runner::Work;
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
-use cairn_service::access::BucketPermit;
+use cairn_service::access::{BucketPermit, BucketPolicyUse, Entry};
 use cairn_service::version_scan::{ScanStart, VersionScan};
 use cairn_service::{Service, listings};
 use serde::{Deserialize, Serialize};
@@ -77,6 +77,9 @@ impl Bucket<'_> {
         let first = VersionScan::new(access.bucket().id, ScanStart::First)
             .next_page(service, 1)
             .await?;
+        let entry = self.source_id.entry(service, self.to, self.job).await?;
+        let is_unbound =
+            access.settings().policy.is_none() || entry == Entry::Import(BucketPolicyUse::Ignored);
         ImportRecord::update(service, access.bucket(), |record| {
             let was_finished =
                 record.sources.contains(self.source_id) && record.filling_job.is_none();
@@ -84,6 +87,9 @@ impl Bucket<'_> {
                 record.handovers.add(Handover::unrecorded(self.source_id));
             }
             record.add_source(self.source_id);
+            if is_unbound {
+                record.exempt_job = self.source_id.digest_with(self.job);
+            }
             if first.versions.is_empty() {
                 record.filling_job = Some(self.job.to_owned());
             }

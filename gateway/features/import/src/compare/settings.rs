@@ -3,6 +3,7 @@
 use cairn_api::imports::OmissionKind;
 use cairn_job_runner::{Effect, Tally};
 use cairn_jobs::Notifications;
+use cairn_policy::minio::PolicyDocument;
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
 use cairn_wire::metadata::Versioning;
@@ -81,6 +82,9 @@ impl Comparison {
         if let Some(local) = self.store.local()
             && let Err(error) = local.check_complete(self.source_bucket()).await
         {
+            if may_pass(&error) {
+                return Err(error);
+            }
             gaps.push(SettingGap::new(OmissionKind::Objects, "objects", error));
         }
         Ok(gaps)
@@ -134,6 +138,14 @@ fn is_same(here: &SettingValue, there: &SettingValue) -> bool {
         // Rules that an operator has written for the same events can have other IDs and targets.
         (Some(Setting::Notification(here)), Some(Setting::Notification(there))) => {
             here.rules().count() == there.rules().count()
+        }
+        // An init container can have set the same policy again, in the notation of its file.
+        (Some(Setting::BucketPolicy(own)), Some(Setting::BucketPolicy(other)))
+            if let Some(own) = PolicyDocument::parse(&own.text)
+                && let Some(other) = PolicyDocument::parse(&other.text)
+                && own.is_equivalent(&other) =>
+        {
+            true
         }
         _ => here.digest() == there.digest(),
     }
