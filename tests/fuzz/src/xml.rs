@@ -63,7 +63,7 @@ fn parse(root: &str, document: &[u8]) -> Result<(), S3Error> {
             Some(object_lock::render_legal_hold(*is_on))
         }),
         "ListBucketResult" | "ListVersionsResult" => {
-            drop(client::continuation_token(document));
+            drop(client::Failure::find(200, |_| None, document));
             // The fault of another store is not one of the client.
             let page = client::parse_page(document).map(drop);
             page.map_err(|_| cairn_s3::Code::MalformedXML.into())

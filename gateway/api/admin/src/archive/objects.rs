@@ -7,7 +7,7 @@ use axum::body::Body;
 use cairn_requests::Client;
 use cairn_requests::json::JsonError;
 use cairn_s3::Timestamp;
-use cairn_s3::client::{self, continuation_token, parse_page};
+use cairn_s3::client::{self, Failure, parse_listing};
 use cairn_s3::sigv4::Credentials;
 use http::header::{HOST, HeaderMap, HeaderValue};
 use http::{Method, Request, Response, StatusCode, Uri};
@@ -108,9 +108,9 @@ impl Reader {
             let status = StatusCode::INTERNAL_SERVER_ERROR;
             JsonError::new(status, "InternalError", error.to_string())
         })?;
-        let page = parse_page(&document)?;
-        let keys = page.versions.into_iter().map(|version| version.key);
-        Ok((keys.collect(), continuation_token(&document)))
+        let page = parse_listing(&document)?;
+        let keys = page.objects.into_iter().map(|object| object.key);
+        Ok((keys.collect(), page.continuation_token))
     }
 }
 
@@ -120,7 +120,7 @@ async fn refusal(answer: Response<Body>, name: &str) -> JsonError {
     let document = axum::body::to_bytes(answer.into_body(), LISTING_LEN_MAX)
         .await
         .unwrap_or_default();
-    let reason = client::describe_error(&document).replace("&quot;", "\"");
+    let reason = Failure::read(status.as_u16(), |_| None, &document).description();
     JsonError::new(status, "NotReadable", format!("{name}: {reason}"))
 }
 

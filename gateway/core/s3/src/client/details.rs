@@ -37,8 +37,7 @@ pub(super) fn field(text: &str, name: &str) -> Option<String> {
 }
 
 /// Returns the token with which the next page of a listing is asked for, or `None` in the last one.
-#[must_use]
-pub fn continuation_token(document: &[u8]) -> Option<String> {
+fn continuation_token(document: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(document);
     let token = contents(&text, "NextContinuationToken").next()?;
     (!token.is_empty()).then(|| unescaped(&token))

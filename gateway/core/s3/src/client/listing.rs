@@ -28,6 +28,8 @@ pub struct StoredVersion {
     pub length: u64,
     /// Whether it is a delete marker.
     pub is_delete_marker: bool,
+    /// Whether its storage class is one in which a version may need a restore before it can be read.
+    pub may_be_archived: bool,
 }
 
 /// Where the next page of versions begins.
@@ -52,11 +54,101 @@ pub struct Page {
     pub next: Marker,
 }
 
+/// An object, a version or a delete marker, as a listing describes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListedObject {
+    /// The whole key.
+    pub key: String,
+    pub version_id: Option<String>,
+    pub size: u64,
+    /// The ETag, without quotes.
+    pub etag: String,
+    /// The time as the store has written it.
+    pub last_modified: String,
+    /// The time that selects the object in a read of the past. Only Cairn lists it, on request.
+    pub as_of: Option<String>,
+    pub storage_class: String,
+    /// Whether a listing of versions calls it the newest version of its key.
+    pub is_latest: bool,
+    pub is_delete_marker: bool,
+}
+
+/// Everything that a listing says.
+#[derive(Debug, Default)]
+pub struct ParsedListing {
+    pub objects: Vec<ListedObject>,
+    pub common_prefixes: Vec<String>,
+    pub is_truncated: bool,
+    /// Where the next page of versions begins.
+    pub next: Marker,
+    /// The token of the next page of objects.
+    pub continuation_token: Option<String>,
+}
+
+/// What a request lists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ListingKind {
+    Objects,
+    Versions,
+}
+
+/// Returns the query of a listing. Parameters without a value are left out, because some stores refuse them.
+pub fn listing_query<'a>(
+    kind: ListingKind,
+    parameters: &[(&'static str, &'a str)],
+) -> Vec<(&'static str, &'a str)> {
+    let operation = match kind {
+        ListingKind::Objects => ("list-type", "2"),
+        ListingKind::Versions => ("versions", ""),
+    };
+    let mut query = vec![operation, ("encoding-type", "url")];
+    query.extend(
+        parameters
+            .iter()
+            .filter(|(_, value)| !value.is_empty())
+            .copied(),
+    );
+    query
+}
+
+impl ParsedListing {
+    /// Parses the times of the versions.
+    pub fn into_page(self) -> Result<Page, S3Error> {
+        let version = |object: ListedObject| {
+            let modified = Timestamp::from_rfc3339(&object.last_modified);
+            Ok(StoredVersion {
+                modified: modified.ok_or_else(|| missing("LastModified"))?,
+                key: object.key,
+                version_id: object.version_id,
+                etag: object.etag,
+                length: object.size,
+                is_delete_marker: object.is_delete_marker,
+                may_be_archived: matches!(
+                    object.storage_class.trim(),
+                    "GLACIER" | "DEEP_ARCHIVE" | "INTELLIGENT_TIERING"
+                ),
+            })
+        };
+        let versions: Result<_, S3Error> = self.objects.into_iter().map(version).collect();
+        Ok(Page {
+            versions: versions?,
+            common_prefixes: self.common_prefixes,
+            is_truncated: self.is_truncated,
+            next: self.next,
+        })
+    }
+}
+
+/// As [`parse_listing`], for a caller that compares the times of versions.
+pub fn parse_page(document: &[u8]) -> Result<Page, S3Error> {
+    parse_listing(document)?.into_page()
+}
+
 /// Parses a `ListBucketResult` or a `ListVersionsResult`.
 ///
 /// # Errors
 /// `ServiceUnavailable` with the reason, because a damaged answer can be whole the next time.
-pub fn parse_page(document: &[u8]) -> Result<Page, S3Error> {
+pub fn parse_listing(document: &[u8]) -> Result<ParsedListing, S3Error> {
     let text = std::str::from_utf8(document).map_err(unreadable)?;
     let mut reader = Reader::from_str(text);
     let mut reading = Reading::default();
@@ -83,6 +175,10 @@ fn unreadable(why: impl Display) -> S3Error {
     S3Error::because(Code::ServiceUnavailable, message)
 }
 
+fn missing(name: &str) -> S3Error {
+    unreadable(format_args!("a version has no valid <{name}>"))
+}
+
 fn resolve(reference: &BytesRef<'_>) -> Result<char, S3Error> {
     if let Some(character) = reference.resolve_char_ref().map_err(unreadable)? {
         return Ok(character);
@@ -101,7 +197,7 @@ struct Reading {
     text: String,
     /// The texts in the current version, by the names of their elements.
     fields: Vec<(String, String)>,
-    page: Page,
+    page: ParsedListing,
     /// Whether keys are percent-encoded.
     is_encoded: bool,
     /// Whether the root element was closed.
@@ -119,10 +215,11 @@ impl Reading {
         let name = name.ok_or_else(|| unreadable("an end tag without its beginning"))?;
         let text = std::mem::take(&mut self.text);
         match (self.open.len(), name.as_str()) {
+            (0, "Error" | "html") => return Err(unreadable("it is another document")),
             (0, _) => self.is_complete = true,
             (1, "Contents" | "Version" | "DeleteMarker") => {
-                let version = self.version(name == "DeleteMarker")?;
-                self.page.versions.push(version);
+                let object = self.object(name == "DeleteMarker")?;
+                self.page.objects.push(object);
             }
             (1, "CommonPrefixes") => {
                 let prefixes = self.fields.drain(..).filter(|(field, _)| field == "Prefix");
@@ -132,6 +229,9 @@ impl Reading {
             (1, "IsTruncated") => self.page.is_truncated = text.trim() == "true",
             (1, "NextKeyMarker") => self.page.next.key = text,
             (1, "NextVersionIdMarker") => self.page.next.version_id = text,
+            (1, "NextContinuationToken") if !text.is_empty() => {
+                self.page.continuation_token = Some(text);
+            }
             (1, "EncodingType") => self.is_encoded = text.trim() == "url",
             (2, _) => self.fields.push((name, text)),
             _ => {}
@@ -142,46 +242,42 @@ impl Reading {
         Ok(())
     }
 
-    /// Returns the version at the end of its element.
-    fn version(&self, is_delete_marker: bool) -> Result<StoredVersion, S3Error> {
-        let field = |name: &str| {
-            let mut fields = self.fields.iter();
-            let found = fields.find(|(field, _)| field == name);
-            found.map(|(_, text)| text.as_str())
+    /// Returns the object at the end of its element.
+    fn object(&mut self, is_delete_marker: bool) -> Result<ListedObject, S3Error> {
+        let mut field = |name: &str| {
+            let (_, text) = self.fields.iter_mut().find(|(field, _)| field == name)?;
+            Some(std::mem::take(text))
         };
-        let missing = |name| unreadable(format_args!("a version has no valid <{name}>"));
-        let modified = field("LastModified").and_then(|text| Timestamp::from_rfc3339(text.trim()));
-        let length = if is_delete_marker {
+        let size = if is_delete_marker {
             Some(0)
         } else {
             field("Size").and_then(|text| text.trim().parse().ok())
         };
-        Ok(StoredVersion {
-            key: field("Key").ok_or_else(|| missing("Key"))?.to_owned(),
-            version_id: field("VersionId").map(str::to_owned),
-            modified: modified.ok_or_else(|| missing("LastModified"))?,
+        Ok(ListedObject {
+            key: field("Key").ok_or_else(|| missing("Key"))?,
+            version_id: field("VersionId"),
+            size: size.ok_or_else(|| missing("Size"))?,
             etag: field("ETag")
                 .unwrap_or_default()
                 .trim_matches('"')
                 .to_owned(),
-            length: length.ok_or_else(|| missing("Size"))?,
+            last_modified: field("LastModified").unwrap_or_default().trim().to_owned(),
+            as_of: field("AsOf"),
+            storage_class: field("StorageClass").unwrap_or_default(),
+            is_latest: field("IsLatest").is_some_and(|text| text.trim() == "true"),
             is_delete_marker,
         })
     }
 
     /// Returns the page. The encoding of the keys can be named after them.
-    fn finish(mut self) -> Result<Page, S3Error> {
+    fn finish(mut self) -> Result<ParsedListing, S3Error> {
         if !self.is_complete {
             return Err(unreadable("it ends early"));
         }
         if self.is_encoded {
-            let versions = self
-                .page
-                .versions
-                .iter_mut()
-                .map(|version| &mut version.key);
+            let keys = self.page.objects.iter_mut().map(|object| &mut object.key);
             let prefixes = self.page.common_prefixes.iter_mut();
-            for key in versions.chain(prefixes).chain([&mut self.page.next.key]) {
+            for key in keys.chain(prefixes).chain([&mut self.page.next.key]) {
                 *key = uri::decode(key, true)?;
             }
         }
@@ -224,6 +320,7 @@ mod tests {
         for document in [
             "",
             "<html>",
+            "<Error><Code>SlowDown</Code></Error>",
             "<ListBucketResult><Contents>",
             &format!("<ListBucketResult>{contents}</ListBucketResult>"),
         ] {

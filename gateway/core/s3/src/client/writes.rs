@@ -1,5 +1,6 @@
 //! The headers and documents of requests that write to another store, and what its answers tell.
 
+use cairn_model::limits::KEY_LEN_MAX;
 use cairn_objects::lock::Retention;
 use cairn_policy::{Grant, Grantee};
 use http::header::{HeaderMap, HeaderValue};
@@ -85,6 +86,11 @@ pub fn completion(parts: &[CompletedPart]) -> bytes::Bytes {
 #[must_use]
 pub fn element(document: &[u8], name: &str) -> Option<String> {
     field(&String::from_utf8_lossy(document), name)
+}
+
+/// Returns the ID in the answer to a `CreateMultipartUpload`.
+pub fn upload_id(document: &[u8]) -> Option<String> {
+    element(document, "UploadId").filter(|id| (1..=KEY_LEN_MAX).contains(&id.len()))
 }
 
 /// Returns the ETag in the answer to a `CompleteMultipartUpload`, without quotes. A store sends the status 200 before it
