@@ -19,6 +19,9 @@ struct Object {
     /// Further lines for the head of its answers.
     headers: String,
     tags: String,
+    /// Whether listings show the class `GLACIER`.
+    is_in_archive: bool,
+    is_restored: bool,
     /// An ETag that is not made of the MD5s of the parts.
     other_etag: Option<String>,
 }
@@ -41,10 +44,13 @@ struct State {
     /// The settings of the bucket by their parameters.
     settings: BTreeMap<String, String>,
     troubles: Vec<Trouble>,
-    /// An object that appears after the next listing.
+    /// An object that appears after the listing that follows the survey.
     next: Option<(String, Object)>,
+    is_surveyed: bool,
     /// The `Date` of the responses.
     date: Option<Timestamp>,
+    /// Whether the responses name MinIO as their server.
+    names_minio: bool,
 }
 
 /// The bucket `photos`.
@@ -64,6 +70,13 @@ impl OldBucket {
         let answer = move |head: &str, _: &str| {
             let mut state = shared.lock().unwrap();
             let mut reply = state.answer(head);
+            // Only a store that is known to have quotas is asked for them.
+            if state.settings.contains_key("quota") {
+                reply.headers.push_str("Server: Cairn\r\n");
+            }
+            if state.names_minio {
+                reply.headers.push_str("Server: MinIO\r\n");
+            }
             if let Some(date) = state.date {
                 write!(reply.headers, "Date: {}\r\n", date.to_http_date()).unwrap();
             }
@@ -87,6 +100,10 @@ impl OldBucket {
     pub(crate) fn put(&self, key: &str, parts: &[&str], millis: u64) {
         let object = object(parts, millis);
         self.state().objects.insert(key.to_owned(), vec![object]);
+    }
+
+    pub(crate) fn name_minio(&self) {
+        self.state().names_minio = true;
     }
 
     pub(crate) fn set_date(&self, millis: u64) {
@@ -128,6 +145,13 @@ impl OldBucket {
         self.newest(key, |object| value.clone_into(&mut object.tags));
     }
 
+    /// Moves the newest version of a key to the archive, from which it can be read only if it is restored.
+    pub(crate) fn archive(&self, key: &str, is_restored: bool) {
+        self.newest(key, |object| {
+            (object.is_in_archive, object.is_restored) = (true, is_restored);
+        });
+    }
+
     fn newest(&self, key: &str, change: impl Fn(&mut Object)) {
         let mut state = self.state();
         change(state.objects.get_mut(key).unwrap().last_mut().unwrap());
@@ -149,7 +173,7 @@ impl OldBucket {
         self.state().troubles.clear();
     }
 
-    /// Replaces an object right after the next listing.
+    /// Replaces an object right after the next listing that follows the survey of an import.
     pub(crate) fn put_after_listing(&self, key: &str, parts: &[&str], millis: u64) {
         self.state().next = Some((key.to_owned(), object(parts, millis)));
     }
@@ -187,6 +211,8 @@ fn object(parts: &[&str], millis: u64) -> Object {
         modified: Timestamp::from_millis(millis),
         headers: String::new(),
         tags: String::new(),
+        is_in_archive: false,
+        is_restored: false,
         other_etag: None,
     }
 }
@@ -215,9 +241,14 @@ impl Object {
         let id = id.unwrap_or_default();
         let length: usize = self.parts.values().map(String::len).sum();
         let (etag, modified) = (self.etag(), self.modified.to_iso8601());
+        let class = if self.is_in_archive {
+            "GLACIER"
+        } else {
+            "STANDARD"
+        };
         format!(
             "<{element}><Key>{key}</Key>{id}<LastModified>{modified}</LastModified>\
-             <ETag>{etag}</ETag><Size>{length}</Size></{element}>"
+             <ETag>{etag}</ETag><Size>{length}</Size><StorageClass>{class}</StorageClass></{element}>"
         )
     }
 }
@@ -226,7 +257,14 @@ impl State {
     fn answer(&mut self, head: &str) -> Reply {
         let line = head.lines().next().unwrap();
         let troubles = self.troubles.iter_mut();
-        let mut troubles = troubles.filter(|one| one.times > 0 && line.contains(&one.text));
+        // The refusal of a download does not extend to the tags.
+        let spares = |text: &str| {
+            line.contains("tagging")
+                && text.starts_with("GET /photos/")
+                && !text.contains("tagging")
+        };
+        let mut troubles =
+            troubles.filter(|one| one.times > 0 && line.contains(&one.text) && !spares(&one.text));
         if let Some(trouble) = troubles.next() {
             trouble.times -= 1;
             return Reply {
@@ -260,7 +298,12 @@ impl State {
         };
         if query.split('&').any(|one| one.starts_with("tagging")) {
             let tag = format!("<Tag><Key>team</Key><Value>{}</Value></Tag>", object.tags);
+            let tag = if object.tags.is_empty() { "" } else { &tag };
             return (200, format!("<Tagging><TagSet>{tag}</TagSet></Tagging>")).into();
+        }
+        if object.is_in_archive && !object.is_restored && head.starts_with("GET") {
+            let error = "<Error><Code>InvalidObjectState</Code></Error>";
+            return (403, error.to_owned()).into();
         }
         let modified = object.modified.to_http_date();
         let mut headers = format!(
@@ -332,7 +375,10 @@ impl State {
             }
         }
         let is_truncated = keys.len() > limit;
-        if let Some((key, object)) = self.next.take() {
+        if self.next.is_some()
+            && std::mem::replace(&mut self.is_surveyed, true)
+            && let Some((key, object)) = self.next.take()
+        {
             self.objects.insert(key, vec![object]);
         }
         let listed =

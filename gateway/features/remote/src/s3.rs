@@ -4,19 +4,17 @@
 //! private addresses need an option of the server.
 
 use std::borrow::Cow;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_s3::client::{self, StoredVersion};
+use cairn_s3::client::{self, Failure, FailureKind, Software, StoredVersion};
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{Code, S3Error, Timestamp};
 use cairn_world::{Clock, lock};
-use http::header::{DATE, HOST, RETRY_AFTER, SERVER, USER_AGENT};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
-use http_body_util::{BodyExt as _, Limited};
+use http::request::Parts;
+use http::{HeaderMap, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use tokio::sync::OnceCell;
 
@@ -25,6 +23,7 @@ pub mod answer;
 mod listing;
 mod local;
 mod part_numbers;
+mod reads;
 mod versions;
 mod walk;
 mod writes;
@@ -33,18 +32,18 @@ pub use hyper::body::Incoming as AnswerBody;
 pub use listing::Listing;
 pub use local::LocalStore;
 pub use part_numbers::{Numbered, numbered};
+pub use reads::refusal;
 pub use versions::Keys;
 pub use writes::{Answer, Call, Outgoing, Payload};
 
 use crate::outbound::{HttpClient, HttpServer, OutboundError, may_reach};
 use crate::trust::TrustedCertificates;
 
-/// The maximum time until the other store begins to answer.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// The maximum length of a listing or a setting. 1,000 keys can have 3 MiB if they are percent-encoded.
 const DOCUMENT_LEN_MAX: usize = 8 << 20;
-/// The maximum length of the document of an error.
-const ERROR_LEN_MAX: usize = 64 << 10;
+
+/// The code with which older versions of MinIO say that a bucket has no quota.
+const NO_QUOTA: &str = "XMinioAdminNoSuchQuotaConfiguration";
 
 /// The digits of a SHA-1.
 const THUMBPRINT_LEN: usize = 40;
@@ -61,6 +60,8 @@ pub struct Address<'a> {
     pub region: &'a str,
     /// The access key.
     pub access_key: &'a str,
+    /// The session token of temporary credentials.
+    pub session_token: Option<&'a str>,
     /// The SHA-1 fingerprints of certificates that are trusted besides those of public authorities.
     pub thumbprints: &'a [String],
 }
@@ -77,6 +78,8 @@ pub struct Store {
     allows_private: bool,
     /// Whether reads ask for the checksums of objects.
     wants_checksums: bool,
+    /// Whether control requests are repeated after a temporary error.
+    repeats: bool,
     clock: Arc<dyn Clock>,
     /// Until when the store has asked for patience, by the monotonic clock.
     busy_until: Mutex<Duration>,
@@ -84,8 +87,8 @@ pub struct Store {
     knows_annotations: OnceCell<bool>,
     /// Whether its listings have the order of S3, once this is known.
     sorts_as_s3: OnceLock<bool>,
-    /// Whether a response has named MinIO as its server.
-    names_minio: AtomicBool,
+    /// What the store is, once a response has shown it.
+    software: OnceLock<Software>,
     /// The `Date` of its first response.
     first_date: OnceLock<Timestamp>,
     /// Answers reads in the place of a server.
@@ -170,16 +173,17 @@ impl Store {
             credentials: Credentials {
                 access_key: address.access_key.to_owned(),
                 secret,
-                session_token: None,
+                session_token: address.session_token.map(str::to_owned),
                 region: address.region.to_owned(),
             },
             allows_private,
             wants_checksums: true,
+            repeats: true,
             clock,
             busy_until: Mutex::default(),
             knows_annotations: OnceCell::new(),
             sorts_as_s3: OnceLock::new(),
-            names_minio: AtomicBool::new(false),
+            software: OnceLock::new(),
             first_date: OnceLock::new(),
             local: None,
         })
@@ -192,60 +196,37 @@ impl Store {
         self
     }
 
-    /// Sends a request. The body of the answer is not read yet.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable` if the store cannot answer now; `InvalidArgument` for an address that the server does not
-    /// connect to; `NoSuchKey`, `AccessDenied`, `NotImplemented` and `InvalidRequest` as the store has refused the request.
-    #[boxed]
-    pub async fn ask(&self, ask: Ask<'_>) -> Result<Response<Incoming>, S3Error> {
-        let response = self.answer(ask).await?;
-        if response.status().is_success() {
-            Ok(response)
-        } else {
-            Err(refusal(response).await)
-        }
+    /// Sends each request once, for a caller whose own client repeats requests.
+    #[must_use]
+    pub fn without_repeats(mut self) -> Self {
+        self.repeats = false;
+        self
     }
 
-    /// As [`Store::ask`], but a refusal is an answer too.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`, `InvalidArgument`.
-    #[boxed]
-    pub async fn answer(&self, ask: Ask<'_>) -> Result<Response<Incoming>, S3Error> {
-        if let Some(local) = self.local() {
-            return self.answer_locally(local, ask).await;
-        }
-        let answered = tokio::select! {
-            answered = self.client.send_repeatable(|| self.request(ask)) => answered,
-            () = self.clock.sleep(PATIENCE) => Err("it does not answer".to_owned().into()),
-        };
-        let answer = answered.map_err(|error| self.explain(error))?;
-        if answer
-            .headers()
-            .get(SERVER)
-            .is_some_and(|server| server.as_bytes().starts_with(b"MinIO"))
-        {
-            self.names_minio.store(true, Ordering::Relaxed);
-        }
-        let date = answer
-            .headers()
-            .get(DATE)
-            .and_then(|date| date.to_str().ok());
-        if let Some(date) = date.and_then(Timestamp::from_http_date) {
-            self.first_date.get_or_init(|| date);
-        }
-        if let Some(wait) = wait_told(&answer, self.clock.wall()) {
-            let until = self.clock.monotonic() + wait;
-            let mut busy_until = self.busy_until();
-            *busy_until = until.max(*busy_until);
-        }
-        Ok(answer)
+    /// Whether the requests carry a session token.
+    pub fn has_session_token(&self) -> bool {
+        self.credentials.session_token.is_some()
     }
 
     /// Returns whether the store is the volume of a MinIO, or has identified itself as MinIO in a response so far.
     pub fn is_minio(&self) -> bool {
-        self.local.is_some() || self.names_minio.load(Ordering::Relaxed)
+        self.local.is_some() || self.software.get() == Some(&Software::Minio)
+    }
+
+    /// Returns what the store is. If no response has shown that so far, `bucket` is listed.
+    #[boxed]
+    pub async fn software(&self, bucket: Option<&str>) -> Result<Option<Software>, S3Error> {
+        if let (None, Some(bucket)) = (self.software.get(), bucket) {
+            // Cairn answers this preference with a header of its own.
+            let listed = self.answer(Ask {
+                bucket,
+                query: &[("list-type", "2"), ("max-keys", "1")],
+                headers: &[("prefer", "cairn-check-data")],
+                ..Ask::default()
+            });
+            listed.await?;
+        }
+        Ok(self.software.get().copied())
     }
 
     /// Returns the time of the first response by the store's own clock, in milliseconds. `Date` has whole seconds, so this is the
@@ -254,95 +235,74 @@ impl Store {
         self.first_date.get().map(|date| date.millis() + 999)
     }
 
-    fn busy_until(&self) -> MutexGuard<'_, Duration> {
-        lock(&self.busy_until)
-    }
-
     /// Returns for how long the store has asked to send no more requests.
     pub fn patience(&self) -> Duration {
         let now = self.clock.monotonic();
-        self.busy_until().saturating_sub(now)
+        lock(&self.busy_until).saturating_sub(now)
     }
 
-    /// Reads a document, for example a listing.
-    ///
-    /// # Errors
-    /// As [`Store::ask`].
-    #[boxed]
-    pub async fn document(&self, ask: Ask<'_>) -> Result<Bytes, S3Error> {
-        let response = self.ask(ask).await?;
-        self.body(response).await
-    }
-
-    /// Reads the document in an answer.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
-    #[boxed]
-    pub async fn body(&self, response: Response<Incoming>) -> Result<Bytes, S3Error> {
-        let body = Limited::new(response.into_body(), DOCUMENT_LEN_MAX).collect();
-        let read = tokio::select! {
-            read = body => read.map_err(|error| error.to_string()),
-            () = self.clock.sleep(PATIENCE) => Err("it is too slow".to_owned()),
-        };
-        let read = read.map_err(|why| unavailable(&format!("a document cannot be read: {why}")))?;
-        Ok(read.to_bytes())
-    }
-
-    /// Reads a setting of a bucket. Returns `None` if it has none, or the store does not know it.
+    /// Reads a setting of a bucket. Returns `None` only if the store says that the bucket has none, or that it does not
+    /// implement the setting.
     ///
     /// # Errors
     /// As [`Store::ask`].
     #[boxed]
     pub async fn setting(&self, bucket: &str, parameter: &str) -> Result<Option<Bytes>, S3Error> {
         let query = [(parameter, "")];
-        let read = self.document(Ask {
+        let read = self.document_or_failure(Ask {
             bucket,
             query: &query,
             ..Ask::default()
         });
-        match read.await {
-            Ok(document) => Ok(Some(document)),
-            Err(error) => match error.code() {
-                Code::NoSuchKey | Code::NotImplemented | Code::InvalidRequest => Ok(None),
-                _ => Err(error),
-            },
+        match read.await? {
+            Ok(answer) => Ok(Some(answer.body)),
+            Err(failure) if failure.is_absence() || failure.is_unsupported() => Ok(None),
+            Err(failure) => Err(error_of(&failure)),
         }
     }
 
-    /// Returns the quota of a bucket of MinIO in bytes, if it has one.
+    /// Returns the quota of a bucket of MinIO or Cairn in bytes, if it has one.
     ///
     /// # Errors
-    /// `AccessDenied` if the key may not read quotas, and `ServiceUnavailable`.
+    /// As [`Store::ask`].
     #[boxed]
     pub async fn quota(&self, bucket: &str) -> Result<Option<u64>, S3Error> {
         if self.local.is_some() {
             let document = self.setting(bucket, "quota").await?;
             return Ok(document.as_deref().and_then(quota));
         }
-        // The path of MinIO's administration. No other store has such an object.
+        let permission = match self.software(Some(bucket)).await? {
+            Some(Software::Minio) => "admin:GetBucketQuota",
+            Some(Software::Cairn) => "cairn:ReadUsage",
+            None => return Ok(None),
+        };
         let query = [("bucket", bucket)];
-        let answer = self.answer(Ask {
+        let read = self.document_or_failure(Ask {
             bucket: "minio",
             key: Some("admin/v3/get-bucket-quota"),
             query: &query,
             ..Ask::default()
         });
-        let answer = answer.await?;
-        let is_minio = self.is_minio();
-        match answer.status() {
-            status if status.is_success() => Ok(quota(&self.body(answer).await?)),
-            StatusCode::FORBIDDEN if is_minio => {
-                let message = "The key for the old store may not read quotas (admin:GetBucketQuota). If the bucket has \
-                               one, set it here with `cairn admin bucket quota`.";
+        match read.await? {
+            Ok(answer) => Ok(quota(&answer.body)),
+            Err(failure) if failure.code == NO_QUOTA || failure.is_unsupported() => Ok(None),
+            Err(failure) if failure.kind == FailureKind::Expired => Err(error_of(&failure)),
+            // A proxy that hides the admin API does so for good.
+            Err(failure)
+                if matches!(failure.status, 403 | 404)
+                    && failure.kind != FailureKind::Throttled =>
+            {
+                let message = format!(
+                    "The key for the old store may not read quotas ({permission}), or a proxy hides them. If the bucket has \
+                     one, set it here with `cairn admin bucket quota`."
+                );
                 Err(S3Error::because(Code::AccessDenied, message))
             }
-            status if is_minio && status.is_server_error() => Err(refusal(answer).await),
-            _ => Ok(None),
+            Err(failure) => Err(error_of(&failure)),
         }
     }
 
-    /// Asks for an object, or for a part of it.
+    /// Asks for an object, or for a part of it. Only a HEAD is repeated, because a transfer has retries of its own.
     ///
     /// # Errors
     /// As [`Store::ask`], but `NoSuchVersion` if the object does not exist, and `InvalidRange` if it has no such part.
@@ -364,15 +324,44 @@ impl Store {
         let part = part.as_deref().map(|number| ("partNumber", number));
         let query: Vec<(&str, &str)> = id.into_iter().chain(part).collect();
         let range = range.as_deref().map(|range| ("range", range));
-        self.ask(Ask {
+        let ask = Ask {
             is_head,
             bucket,
             key: Some(&version.key),
             query: &query,
             headers: range.as_slice(),
-        })
-        .await
-        .map_err(of_version)
+        };
+        let response = if is_head {
+            self.answer(ask).await?
+        } else {
+            let outcome = self.answer_once(ask).await?;
+            outcome.map_err(|failure| error_of(&failure))?
+        };
+        if !response.status().is_success() {
+            return Err(of_version(refusal(&response)));
+        }
+        if !answer::describes_object(response.headers()) {
+            return Err(unavailable("its response is not an object"));
+        }
+        Ok(response)
+    }
+
+    /// Reads the document with the tags of a version. Returns `None` if the store ignores the parameter.
+    #[boxed]
+    pub async fn tagging(
+        &self,
+        bucket: &str,
+        version: &StoredVersion,
+    ) -> Result<Option<Bytes>, S3Error> {
+        let id = version.version_id.as_deref().map(|id| ("versionId", id));
+        let query: Vec<(&str, &str)> = [("tagging", "")].into_iter().chain(id).collect();
+        let outcome = self.object_document(Ask {
+            bucket,
+            key: Some(&version.key),
+            query: &query,
+            ..Ask::default()
+        });
+        outcome.await?.map_err(|failure| error_of(&failure))
     }
 
     /// Checks that the store lists a bucket.
@@ -392,40 +381,11 @@ impl Store {
         listed.await.map(drop)
     }
 
-    fn request(&self, ask: Ask<'_>) -> Result<Request<Outgoing>, String> {
-        let method = if ask.is_head {
-            Method::HEAD
-        } else {
-            Method::GET
-        };
-        let path = client::path(&self.base, ask.bucket, ask.key);
-        let query = client::query(ask.query);
-        let mark = if query.is_empty() { "" } else { "?" };
-        let uri = Uri::try_from(format!("{path}{mark}{query}"));
-        let uri = uri.map_err(|error| error.to_string())?;
-        let mut headers = HeaderMap::new();
-        let fixed = [
-            (HOST.as_str(), self.authority.as_str()),
-            (USER_AGENT.as_str(), "Cairn"),
-        ];
-        let checksums = self
-            .wants_checksums
-            .then_some(&("x-amz-checksum-mode", "ENABLED"));
-        for (name, value) in fixed.iter().chain(checksums).chain(ask.headers) {
-            let name = HeaderName::try_from(*name).map_err(|error| error.to_string())?;
-            let value = HeaderValue::try_from(*value).map_err(|error| error.to_string())?;
-            headers.insert(name, value);
-        }
+    /// `body` is `None` if the signature does not protect it.
+    fn sign(&self, head: &mut Parts, body: Option<&[u8]>) -> Result<(), String> {
         let now = Timestamp::from_millis(self.clock.wall());
-        let signed = self
-            .credentials
-            .sign(&method, &uri, &mut headers, Some(b""), now);
-        signed.map_err(|error| error.to_string())?;
-        let mut request = Request::new(Outgoing::default());
-        *request.method_mut() = method;
-        *request.uri_mut() = uri;
-        *request.headers_mut() = headers;
-        Ok(request)
+        let signed = (self.credentials).sign(&head.method, &head.uri, &mut head.headers, body, now);
+        signed.map_err(|error| error.to_string())
     }
 
     /// Returns the error for a request without an answer.
@@ -461,25 +421,10 @@ fn quota(document: &[u8]) -> Option<u64> {
 }
 
 /// Returns for how long a store that is too busy asks to wait: a number of seconds, or a point in time.
-fn wait_told<B>(answer: &Response<B>, now_ms: u64) -> Option<Duration> {
-    retry_after(answer.status(), answer.headers(), now_ms)
-}
-
 fn retry_after(status: StatusCode, headers: &HeaderMap, now_ms: u64) -> Option<Duration> {
-    let is_busy = matches!(
-        status,
-        StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
-    );
-    let told = headers.get(RETRY_AFTER).filter(|_| is_busy)?;
-    let told = told.to_str().ok()?.trim();
-    let wait = match told.parse() {
-        Ok(seconds) => Duration::from_secs(seconds),
-        Err(_) => {
-            let until = Timestamp::from_http_date(told)?;
-            Duration::from_millis(until.millis().saturating_sub(now_ms))
-        }
-    };
-    Some(wait.min(WAIT_MAX))
+    let is_busy = matches!(status.as_u16(), 429 | 503);
+    let told = answer::text(headers, "retry-after").filter(|_| is_busy)?;
+    Some(client::retry_after(told, now_ms)?.min(WAIT_MAX))
 }
 
 /// Returns the error for a request about a version. `NoSuchKey` is left to writes whose condition names an object that
@@ -494,30 +439,27 @@ pub fn of_version(error: S3Error) -> S3Error {
     }
 }
 
-/// Returns the error for a request that the store has refused.
-#[boxed]
-pub async fn refusal(response: Response<Incoming>) -> S3Error {
-    let status = response.status();
-    let body = Limited::new(response.into_body(), ERROR_LEN_MAX).collect();
-    let document = body.await.map(|body| body.to_bytes()).unwrap_or_default();
-    let description = client::describe_error(&document);
-    let code = match status {
-        StatusCode::NOT_FOUND => Code::NoSuchKey,
-        StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED => Code::AccessDenied,
-        StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED => Code::NotImplemented,
-        StatusCode::RANGE_NOT_SATISFIABLE => Code::InvalidRange,
-        StatusCode::TOO_MANY_REQUESTS => Code::ServiceUnavailable,
-        status if status.is_server_error() => Code::ServiceUnavailable,
-        _ => Code::InvalidRequest,
+/// Returns the error for a response that is no result.
+fn error_of(failure: &Failure) -> S3Error {
+    let code = match (failure.kind, failure.status) {
+        (FailureKind::Expired, _) => Code::ExpiredToken,
+        (FailureKind::Refused, _) if failure.code == Code::InvalidObjectState.as_str() => {
+            Code::InvalidObjectState
+        }
+        (FailureKind::Refused, 404) => Code::NoSuchKey,
+        (FailureKind::Refused, 401 | 403) => Code::AccessDenied,
+        (FailureKind::Refused, 416) => Code::InvalidRange,
+        _ if failure.is_unsupported() => Code::NotImplemented,
+        (FailureKind::Refused, 300..) => Code::InvalidRequest,
+        _ => Code::ServiceUnavailable,
     };
-    let status = status.as_u16();
-    let message = format!("The other store answered with the status {status}. {description}");
-    fault(code, message.trim_end().to_owned())
+    fault(code, format!("The other store {failure}"))
 }
 
 #[cfg(test)]
 mod tests {
     use cairn_world::real::RealClock;
+    use http::header::{HOST, RETRY_AFTER};
 
     use super::*;
 
@@ -526,6 +468,7 @@ mod tests {
             url,
             region: "us-east-1",
             access_key: "AK",
+            session_token: None,
             thumbprints: &[],
         };
         Store::new(
@@ -603,7 +546,8 @@ mod tests {
             if let Some(told) = told {
                 answer = answer.header(RETRY_AFTER, told);
             }
-            let wait = wait_told(&answer.body(()).unwrap(), NOW_MS);
+            let answer = answer.body(()).unwrap();
+            let wait = retry_after(answer.status(), answer.headers(), NOW_MS);
             assert_eq!(
                 wait.map(|wait| wait.as_secs()),
                 expected,
@@ -621,13 +565,12 @@ mod tests {
             headers: &[("range", "bytes=0-1")],
             ..Ask::default()
         };
-        let request = store("http://s3.example/base")
-            .unwrap()
-            .request(ask)
-            .unwrap();
-        assert_eq!(request.uri(), "/base/photos/a%20b?partNumber=1");
-        assert_eq!(request.headers()[HOST], "s3.example");
-        assert_eq!(request.headers()["range"], "bytes=0-1");
-        assert!(request.headers().contains_key("authorization"));
+        let store = store("http://s3.example/base").unwrap();
+        let mut head = store.head_of(ask).unwrap();
+        store.sign(&mut head, None).unwrap();
+        assert_eq!(head.uri, "/base/photos/a%20b?partNumber=1");
+        assert_eq!(head.headers[HOST], "s3.example");
+        assert_eq!(head.headers["range"], "bytes=0-1");
+        assert!(head.headers.contains_key("authorization"));
     }
 }

@@ -2,11 +2,9 @@
 
 use cairn_boxed::boxed;
 use cairn_s3::S3Error;
-use cairn_s3::client::{StoredAnnotation, StoredVersion, parse_annotations};
-use http::StatusCode;
+use cairn_s3::client::{FailureKind, StoredAnnotation, StoredVersion, parse_annotations};
 
-use super::answer::is_document;
-use super::{Ask, Store, refusal};
+use super::{Ask, Store, error_of};
 
 impl Store {
     /// Lists the annotations of a version. Returns `None` if the store does not know any.
@@ -50,22 +48,20 @@ impl Store {
         let token = token.map(|token| ("continuation-token", token));
         let query = [("annotation", "")].into_iter().chain(id).chain(token);
         let query: Vec<(&str, &str)> = query.collect();
-        let answer = self.answer(Ask {
+        let read = self.object_document(Ask {
             bucket,
             key: Some(&version.key),
             query: &query,
             ..Ask::default()
         });
-        let answer = answer.await?;
-        match answer.status() {
-            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
-                Err(refusal(answer).await)
+        match read.await? {
+            Ok(document) => Ok(document.as_deref().and_then(parse_annotations)),
+            Err(failure) if failure.is_unsupported() => Ok(None),
+            // A store without annotations refuses this request as it would refuse a read of the object.
+            Err(failure) if failure.kind == FailureKind::Refused && failure.status >= 400 => {
+                Ok(Some((Vec::new(), None)))
             }
-            StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED => Ok(None),
-            status if !status.is_success() => Ok(Some((Vec::new(), None))),
-            // Some stores ignore the parameter and send the object.
-            _ if !is_document(answer.headers()) => Ok(None),
-            _ => Ok(parse_annotations(&self.body(answer).await?)),
+            Err(failure) => Err(error_of(&failure)),
         }
     }
 }

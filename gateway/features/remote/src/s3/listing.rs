@@ -2,7 +2,7 @@
 
 use cairn_boxed::boxed;
 use cairn_model::limits::LISTING_ROUNDS_MAX;
-use cairn_s3::client::{Page, StoredVersion, parse_page};
+use cairn_s3::client::{ListingKind, Page, StoredVersion, listing_query, parse_page};
 use cairn_s3::{Code, S3Error, Timestamp};
 use futures_util::future::try_join_all;
 use http::header::LAST_MODIFIED;
@@ -76,7 +76,7 @@ impl Store {
         // S3 has nothing between this key and those in the folder. A store that sorts by folders has listed them before.
         let after = format!("{}.{LAST}", folder.trim_end_matches('/'));
         let query = [("max-keys", "1"), ("start-after", after.as_str())];
-        let page = self.page(bucket, &query).await?;
+        let page = self.page(bucket, ListingKind::Objects, &query).await?;
         let first = page.versions.first();
         let sorts_as_s3 = first.is_some_and(|first| first.key.starts_with(folder));
         Ok(*self.sorts_as_s3.get_or_init(|| sorts_as_s3))
@@ -96,7 +96,7 @@ impl Store {
             ("prefix", list.prefix),
             ("start-after", after),
         ];
-        let page = self.page(bucket, &query).await?;
+        let page = self.page(bucket, ListingKind::Objects, &query).await?;
         if is_sorted(&page, after) {
             Ok(page)
         } else {
@@ -126,14 +126,17 @@ impl Store {
             ("prefix", prefix.as_str()),
             ("start-after", after.as_str()),
         ];
-        self.page(bucket, &query).await
+        self.page(bucket, ListingKind::Objects, &query).await
     }
 
-    /// Reads a page. Parameters without a value are left out, because some stores refuse them.
-    async fn page(&self, bucket: &str, query: &[(&str, &str)]) -> Result<Page, S3Error> {
-        let fixed = [("encoding-type", "url"), ("list-type", "2")];
-        let given = query.iter().filter(|(_, value)| !value.is_empty()).copied();
-        let query: Vec<(&str, &str)> = fixed.into_iter().chain(given).collect();
+    /// Reads a page of objects or of versions.
+    pub(super) async fn page(
+        &self,
+        bucket: &str,
+        kind: ListingKind,
+        parameters: &[(&'static str, &str)],
+    ) -> Result<Page, S3Error> {
+        let query = listing_query(kind, parameters);
         let document = self.document(Ask {
             bucket,
             query: &query,
@@ -166,6 +169,7 @@ impl Store {
             etag: etag.to_owned(),
             length: length(&headers).unwrap_or_default(),
             is_delete_marker: false,
+            may_be_archived: false,
         });
         Ok(Page {
             versions: version.into_iter().collect(),
@@ -197,6 +201,7 @@ mod tests {
                     etag: String::new(),
                     length: 0,
                     is_delete_marker: false,
+                    may_be_archived: false,
                 })
                 .collect(),
             ..Page::default()

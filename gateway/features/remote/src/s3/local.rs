@@ -64,10 +64,12 @@ impl Store {
             url: "http://local.invalid",
             region: "local",
             access_key: "local",
+            session_token: None,
             thumbprints: &[],
         };
         Ok(Self {
             local: Some(local),
+            repeats: false,
             ..Self::new(address, SecretKey::new(""), false, clock)?
         })
     }
@@ -83,10 +85,7 @@ impl Store {
         local: &dyn LocalStore,
         ask: Ask<'_>,
     ) -> Result<Response<Incoming>, S3Error> {
-        let (request, _) = self
-            .request(ask)
-            .map_err(|why| unavailable(&why))?
-            .into_parts();
+        let request = self.head_of(ask).map_err(|why| unavailable(&why))?;
         let head = Head::new(request.method.clone(), &request.uri, request.headers)?;
         let now = Timestamp::from_millis(self.clock.wall());
         let response = local.respond(ask.bucket, ask.key, &head, now).await?;

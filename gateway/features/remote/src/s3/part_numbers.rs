@@ -11,11 +11,11 @@
 
 use cairn_boxed::boxed;
 use cairn_model::limits::PARTS_MAX;
-use cairn_s3::client::{StoredVersion, part_lengths};
+use cairn_s3::client::{FailureKind, StoredVersion, part_lengths};
 use cairn_s3::{Code, S3Error};
 use futures_util::future::join_all;
 
-use super::{Ask, Piece, Store, answer};
+use super::{Ask, Piece, Store, answer, error_of};
 
 /// The part numbers that are looked for at the same time.
 const LOOKS_AT_ONCE: u32 = 16;
@@ -126,19 +126,19 @@ impl Store {
                 ("x-amz-object-attributes", "ObjectParts"),
                 ("x-amz-part-number-marker", after.as_str()),
             ];
-            let answer = self.answer(Ask {
+            let read = self.object_document(Ask {
                 bucket,
                 key: Some(&version.key),
                 query: &query,
                 headers: &headers,
                 ..Ask::default()
             });
-            let answer = answer.await?;
-            // Some stores ignore the parameter and send the object.
-            if !answer.status().is_success() || !answer::is_document(answer.headers()) {
-                return Ok(None);
-            }
-            let page = part_lengths(&self.body(answer).await?);
+            let page = match read.await? {
+                Ok(Some(document)) => part_lengths(&document),
+                Ok(None) => return Ok(None),
+                Err(failure) if failure.kind == FailureKind::Refused => return Ok(None),
+                Err(failure) => return Err(error_of(&failure)),
+            };
             let last = parts.last().map_or(0, |(number, _)| *number);
             let page = page.into_iter().filter(|(number, _)| *number > last);
             let known = parts.len();
@@ -197,7 +197,7 @@ impl Store {
                 count: answer::number(answer.headers(), "x-amz-mp-parts-count"),
             }),
             Err(error) => match error.code() {
-                Code::ServiceUnavailable => Err(error),
+                Code::ServiceUnavailable | Code::ExpiredToken => Err(error),
                 Code::InvalidRange => Ok(Found::Nothing),
                 _ => Ok(Found::Unknown),
             },

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 
 use cairn_boxed::boxed;
 use cairn_model::limits::{IMPORTED_VERSIONS_MAX, LIST_KEYS_MAX};
-use cairn_s3::client::{Marker, Page, StoredVersion, parse_page};
+use cairn_s3::client::{ListingKind, Marker, Page, StoredVersion};
 use cairn_s3::{Code, S3Error};
 
+use super::Store;
 use super::walk::{beginnings, folder_of};
-use super::{Ask, Store};
 
 /// Some keys in order, each with its versions from the oldest to the newest.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -178,22 +178,13 @@ impl Store {
         delimiter: &str,
         marker: &Marker,
     ) -> Result<Page, S3Error> {
-        let mut query = vec![
+        let query = [
             ("delimiter", delimiter),
-            ("encoding-type", "url"),
             ("key-marker", marker.key.as_str()),
             ("prefix", prefix),
             ("version-id-marker", marker.version_id.as_str()),
-            ("versions", ""),
         ];
-        // Some stores refuse an empty marker.
-        query.retain(|(name, value)| !value.is_empty() || *name == "versions");
-        let document = self.document(Ask {
-            bucket,
-            query: &query,
-            ..Ask::default()
-        });
-        parse_page(&document.await?)
+        self.page(bucket, ListingKind::Versions, &query).await
     }
 }
 
@@ -336,6 +327,7 @@ mod tests {
             url: &url,
             region: "us-east-1",
             access_key: "key",
+            session_token: None,
             thumbprints: &[],
         };
         let clock = Arc::new(RealClock::new());
@@ -376,6 +368,7 @@ mod tests {
             etag: String::new(),
             length: 1,
             is_delete_marker: false,
+            may_be_archived: false,
         };
         keys.iter().enumerate().map(version).collect()
     }

@@ -1,6 +1,6 @@
 //! Requests with any method and a body, as replication sends them.
 //!
-//! A request is sent once and has no time limit. Only the caller knows whether it may be repeated, and whether a long body
+//! A write is sent once, and no request has a time limit. Only the caller knows whether it may be repeated, and whether a long body
 //! still moves.
 
 use std::fmt;
@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
-use cairn_s3::{Timestamp, client};
+use cairn_s3::client::{self, Failure};
 use futures_util::TryStreamExt as _;
 use futures_util::stream::BoxStream;
 use http::header::{CONTENT_LENGTH, HOST, USER_AGENT};
+use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body::{Body, Frame};
 use http_body_util::combinators::UnsyncBoxBody;
@@ -87,30 +88,51 @@ impl Call {
     /// # Errors
     /// The reason why no request can have this host or this path.
     pub fn into_request(self, host: &str, base: &str) -> Result<Request<Payload>, String> {
-        let path = client::path(base, &self.bucket, self.key.as_deref());
         let query: Vec<_> = self
             .query
             .iter()
             .map(|(name, value)| (*name, value.as_str()))
             .collect();
-        let uri = if query.is_empty() {
-            Uri::try_from(path)
-        } else {
-            Uri::try_from(format!("{path}?{}", client::query(&query)))
-        };
-        let mut headers = self.headers;
-        let host = HeaderValue::try_from(host).map_err(|error| error.to_string())?;
-        headers.insert(HOST, host);
-        headers.insert(USER_AGENT, HeaderValue::from_static("Cairn"));
-        if matches!(self.method, Method::PUT | Method::POST) {
-            headers.insert(CONTENT_LENGTH, self.payload.length().into());
+        let target = client::target(base, &self.bucket, self.key.as_deref(), &query);
+        let mut head = unsigned(self.method, host, target, self.headers)?;
+        if matches!(head.method, Method::PUT | Method::POST) {
+            let length = self.payload.length();
+            head.headers.insert(CONTENT_LENGTH, length.into());
         }
-        let mut request = Request::new(self.payload);
-        *request.method_mut() = self.method;
-        *request.uri_mut() = uri.map_err(|error| error.to_string())?;
-        *request.headers_mut() = headers;
-        Ok(request)
+        Ok(Request::from_parts(head, self.payload))
     }
+
+    /// Returns the same request, unless its body is a stream.
+    pub fn try_clone(&self) -> Option<Self> {
+        let Payload::Whole(bytes) = &self.payload else {
+            return None;
+        };
+        Some(Self {
+            method: self.method.clone(),
+            bucket: self.bucket.clone(),
+            key: self.key.clone(),
+            query: self.query.clone(),
+            headers: self.headers.clone(),
+            payload: Payload::Whole(bytes.clone()),
+        })
+    }
+}
+
+/// Returns the head of a request for a path and a query.
+pub(super) fn unsigned(
+    method: Method,
+    host: &str,
+    target: String,
+    mut headers: HeaderMap,
+) -> Result<Parts, String> {
+    let host = HeaderValue::try_from(host).map_err(|error| error.to_string())?;
+    headers.insert(HOST, host);
+    headers.insert(USER_AGENT, HeaderValue::from_static("Cairn"));
+    let (mut head, ()) = Request::new(()).into_parts();
+    head.method = method;
+    head.uri = Uri::try_from(target).map_err(|error| error.to_string())?;
+    head.headers = headers;
+    Ok(head)
 }
 
 /// The whole answer to a [`Call`], which can be a refusal.
@@ -122,6 +144,8 @@ pub struct Answer {
     pub headers: HeaderMap,
     /// The document, if there is one.
     pub body: Bytes,
+    /// Whether the request carried a session token.
+    pub had_session_token: bool,
 }
 
 impl Answer {
@@ -140,7 +164,33 @@ impl Answer {
             status: parts.status,
             headers: parts.headers,
             body: body.to_bytes(),
+            had_session_token: false,
         })
+    }
+
+    /// Returns the failure in an answer whose body is not an object, also if its status is 200.
+    pub fn failure(&self) -> Option<Failure> {
+        Failure::find(self.status.as_u16(), |name| self.header(name), &self.body)?;
+        Some(self.refusal())
+    }
+
+    /// As [`Self::failure`], for an answer that must be empty, XML or JSON.
+    pub(super) fn document_failure(&self) -> Option<Failure> {
+        let is_document = self.body.trim_ascii().is_empty()
+            || client::complete_root(&self.body).is_some()
+            || serde_json::from_slice::<serde::de::IgnoredAny>(&self.body).is_ok();
+        self.failure()
+            .or_else(|| (!is_document).then(|| self.refusal()))
+    }
+
+    /// Reads an answer that is known not to be a result.
+    pub fn refusal(&self) -> Failure {
+        let failure = Failure::read(self.status.as_u16(), |name| self.header(name), &self.body);
+        if self.had_session_token {
+            failure.with_session_token()
+        } else {
+            failure
+        }
     }
 
     /// Returns for how long a store that is too busy asks to wait.
@@ -157,24 +207,36 @@ impl Answer {
 }
 
 impl Store {
-    /// Sends a request once.
+    /// Sends a request without retries.
     ///
     /// # Errors
     /// The reason why there is no answer. The store may have carried out the request.
     #[boxed]
     pub async fn call(&self, call: Call) -> Result<Answer, String> {
         let (mut head, payload) = call.into_request(&self.authority, &self.base)?.into_parts();
-        let body = match &payload {
-            Payload::Whole(bytes) => Some(bytes.as_ref()),
-            Payload::Stream(..) => None,
+        let is_head = head.method == Method::HEAD;
+        let response = if is_head || head.method == Method::GET {
+            self.send_read(head).await
+        } else {
+            let body = match &payload {
+                Payload::Whole(bytes) => Some(bytes.as_ref()),
+                Payload::Stream(..) => None,
+            };
+            self.sign(&mut head, body)?;
+            let request = Request::from_parts(head, payload.into_body());
+            self.client.send(request).await
         };
-        let now = Timestamp::from_millis(self.clock.wall());
-        let signed = (self.credentials).sign(&head.method, &head.uri, &mut head.headers, body, now);
-        signed.map_err(|error| error.to_string())?;
-        let request = Request::from_parts(head, payload.into_body());
-        let response = self.client.send(request).await;
         let advice = (!self.allows_private)
             .then_some("private addresses need --replication-private-addresses");
-        Answer::read(response.map_err(|error| error.advise(advice))?).await
+        let response = response.map_err(|error| error.advise(advice))?;
+        let answer = if is_head && response.status().is_success() {
+            Answer::read(response.map(|_| Outgoing::default())).await?
+        } else {
+            Answer::read(response).await?
+        };
+        Ok(Answer {
+            had_session_token: self.has_session_token(),
+            ..answer
+        })
     }
 }

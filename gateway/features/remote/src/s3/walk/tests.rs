@@ -42,6 +42,7 @@ fn object(key: &str) -> StoredVersion {
         etag: String::new(),
         length: 1,
         is_delete_marker: false,
+        may_be_archived: false,
     }
 }
 
