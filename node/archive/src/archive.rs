@@ -180,7 +180,10 @@ impl Archive {
                 let info = manifest.map(|manifest| manifest.info);
                 match info {
                     Err(error)
-                        if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Refused) =>
+                        if matches!(
+                            error.kind(),
+                            ErrorKind::Unavailable | ErrorKind::Expired | ErrorKind::Refused
+                        ) =>
                     {
                         Err(error)
                     }

@@ -34,6 +34,8 @@ pub enum ErrorKind {
     Damaged,
     /// The target does not respond. A later attempt may succeed.
     Unavailable,
+    /// The target no longer accepts the temporary credentials.
+    Expired,
     /// The target denies access, or is read-only.
     Refused,
     /// The target has no free space, or is a readable bucket that refuses new files.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
@@ -355,7 +354,7 @@ impl Replicator {
         source: &SourceDefaults,
     ) -> Result<(), S3Error> {
         let clock = &self.service.clock;
-        let permit = SendPermit::new(clock, Duration::MAX);
+        let permit = SendPermit::for_command(clock);
         let remote = RemoteBucket {
             line,
             permit: &permit,

@@ -4,8 +4,8 @@ use std::fmt;
 
 use cairn_data::metadata::QueryError;
 use cairn_objects::{Code, S3Error};
-use cairn_remote::s3::Answer;
-use cairn_s3::client::writes::element;
+use cairn_s3::client::{Failure, FailureKind};
+use http::StatusCode;
 
 /// The maximum number of characters of a code or a message.
 const TEXT_LEN_MAX: usize = 300;
@@ -17,21 +17,13 @@ pub(crate) const CUSTOMER_KEY: &str = "SSECNotReplicable";
 /// The code for a destination that does not keep versions.
 pub(crate) const NOT_VERSIONED: &str = "DestinationNotVersioned";
 
-/// Refusals that another attempt does not get.
-const PASSING: [&str; 7] = [
-    "BadDigest",
-    "IncompleteBody",
-    "InvalidPart",
-    "NoSuchUpload",
-    "OperationAborted",
-    "RequestTimeout",
-    "ConditionalRequestConflict",
-];
+/// Refusals of a multipart upload that a new upload does not get.
+const OF_THE_UPLOAD: [&str; 2] = ["InvalidPart", "NoSuchUpload"];
 
 /// What follows from a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FaultKind {
-    /// A store is busy or full. The version waits for as long as this takes.
+    /// A store is busy or full, or the credentials have expired. The version waits for as long as this takes.
     Busy,
     /// The version is tried again, and listed as failed if other requests succeed in the meantime.
     Passing,
@@ -48,7 +40,8 @@ pub(crate) struct CopyFault {
     /// The code of S3.
     pub(crate) code: String,
     pub(crate) message: String,
-    /// The status of the answer of the destination, or 0.
+    /// The status of the answer of the destination. It is 0 without an answer, and for a 400 or 404 that is not final, because
+    /// callers take those statuses for statements about a version.
     pub(crate) status: u16,
 }
 
@@ -80,29 +73,31 @@ impl CopyFault {
     }
 
     /// Describes a refusal by the destination.
-    pub(crate) fn of_answer(answer: &Answer) -> Self {
-        let status = answer.status.as_u16();
-        let reason = || {
-            answer
-                .status
-                .canonical_reason()
-                .unwrap_or("Unknown")
-                .replace(' ', "")
+    pub(crate) fn of_failure(failure: &Failure) -> Self {
+        let Failure {
+            status, message, ..
+        } = failure;
+        let reason = StatusCode::from_u16(*status).ok();
+        let reason = reason.and_then(|status| status.canonical_reason());
+        let code = match (failure.kind, failure.code.as_str()) {
+            (FailureKind::Expired, _) => Code::ExpiredToken.as_str().to_owned(),
+            (FailureKind::Unrecognized, _) => "IncompleteAnswer".to_owned(),
+            (_, "") => reason.unwrap_or("Unknown").replace(' ', ""),
+            (_, code) => code.to_owned(),
         };
-        let code = element(&answer.body, "Code").unwrap_or_else(reason);
-        let told = element(&answer.body, "Message").unwrap_or_default();
-        let kind = match status {
-            429 | 503 | 507 => FaultKind::Busy,
-            _ if code.contains("Quota") || code.contains("StorageFull") => FaultKind::Busy,
-            501 => FaultKind::Refused,
+        let kind = match failure.kind {
+            FailureKind::Throttled | FailureKind::Full | FailureKind::Expired => FaultKind::Busy,
+            FailureKind::Temporary | FailureKind::Unrecognized => FaultKind::Passing,
             // The completion of an upload can fail after its status was sent.
-            200..300 | 408 | 500.. => FaultKind::Passing,
-            _ if PASSING.contains(&code.as_str()) => FaultKind::Passing,
-            _ => FaultKind::Refused,
+            FailureKind::Refused if *status < 300 || OF_THE_UPLOAD.contains(&code.as_str()) => {
+                FaultKind::Passing
+            }
+            FailureKind::Refused => FaultKind::Refused,
         };
-        let message = format!("The destination answered with the status {status}. {told}");
+        let is_misleading = failure.kind != FailureKind::Refused && matches!(status, 400 | 404);
+        let message = format!("The destination answered with the status {status}. {message}");
         Self {
-            status,
+            status: if is_misleading { 0 } else { *status },
             ..Self::new(kind, &code, message.trim_end())
         }
     }
@@ -145,6 +140,8 @@ mod tests {
             (507, "XMinioStorageFull", FaultKind::Busy),
             (403, "QuotaExceeded", FaultKind::Busy),
             (400, "XMinioAdminBucketQuotaExceeded", FaultKind::Busy),
+            (400, "ExpiredToken", FaultKind::Busy),
+            (400, "Throttling", FaultKind::Busy),
             (500, "InternalError", FaultKind::Passing),
             (200, "InternalError", FaultKind::Passing),
             (400, "RequestTimeout", FaultKind::Passing),
@@ -153,11 +150,12 @@ mod tests {
             (501, "NotImplemented", FaultKind::Refused),
             (301, "PermanentRedirect", FaultKind::Refused),
         ] {
-            let fault = CopyFault::of_answer(&Answer {
-                status: status.try_into().unwrap(),
-                body: format!("<Error><Code>{code}</Code><Message>a\nb</Message></Error>").into(),
-                ..Answer::default()
-            });
+            let body = format!("<Error><Code>{code}</Code><Message>a\nb</Message></Error>");
+            let fault = CopyFault::of_failure(&Failure::read(status, |_| None, body.as_bytes()));
+            assert!(
+                fault.status != 400,
+                "{code} would mean that a replica is missing"
+            );
             assert_eq!((fault.kind, fault.code.as_str()), (expected, code));
             assert!(fault.message.ends_with("a b"), "{fault}");
         }

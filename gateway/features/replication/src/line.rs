@@ -9,6 +9,7 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_identity::User;
 use cairn_remote::s3::{Answer, Call, Payload, Store};
+use cairn_s3::client::QuickRetries;
 use cairn_world::token_bucket::{TokenBucket, TokenRate};
 use cairn_world::{Clock, lock};
 use futures_util::stream::{self, BoxStream, StreamExt as _};
@@ -157,6 +158,30 @@ impl StoreLine {
             biased;
             answer = answer => answer,
             () = self.stands_still(&pieces) => Err("it does not answer".to_owned()),
+        }
+    }
+
+    /// As [`Self::call`], but repeats the request a few times after a temporary error.
+    pub(crate) async fn call_with_retries(&self, call: Call) -> Result<Answer, String> {
+        let (moved, mut retries) = (Arc::default(), QuickRetries::new(self.clock.monotonic()));
+        loop {
+            let Some(attempt) = call.try_clone() else {
+                return self.call(call, &moved).await;
+            };
+            let outcome = self.call(attempt, &moved).await;
+            let asked = match &outcome {
+                Ok(answer) if answer.failure().is_some_and(|one| one.kind.is_temporary()) => {
+                    answer.retry_after(self.clock.wall())
+                }
+                Ok(_) => return outcome,
+                // A new connection needs no pause, and a wrong address must fail at once.
+                Err(_) => Some(Duration::ZERO),
+            };
+            match retries.pause(self.clock.monotonic(), asked) {
+                Some(pause) if pause.is_zero() => {}
+                Some(pause) => self.clock.sleep(pause).await,
+                None => return outcome,
+            }
         }
     }
 

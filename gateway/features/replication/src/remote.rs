@@ -11,7 +11,7 @@ use cairn_digest::Md5;
 use cairn_objects::VersionId;
 use cairn_remote::s3::{Answer, Call, Payload};
 use cairn_s3::client::writes::{self, StoredPart, element};
-use cairn_s3::client::{Page, StoredVersion, parse_page};
+use cairn_s3::client::{ListingKind, Page, StoredVersion, listing_query, parse_page};
 use cairn_service::replication::route::ROUTE_HEADER;
 use cairn_world::{Clock, lock};
 use http::{HeaderMap, HeaderValue, Method};
@@ -34,6 +34,8 @@ pub(crate) struct SendPermit {
     /// Rises whenever the destination takes data.
     pub(crate) moved: Arc<AtomicU64>,
     pause: Mutex<Option<Pause>>,
+    /// Whether a command waits for the requests. Nothing else would repeat them.
+    is_for_command: bool,
 }
 
 /// A time without requests, which the destination has asked for with `Retry-After`.
@@ -50,6 +52,14 @@ impl SendPermit {
             until: Mutex::new(until),
             moved: Arc::default(),
             pause: Mutex::default(),
+            is_for_command: false,
+        }
+    }
+
+    pub(crate) fn for_command(clock: &Arc<dyn Clock>) -> Self {
+        Self {
+            is_for_command: true,
+            ..Self::new(clock, Duration::MAX)
         }
     }
 
@@ -170,11 +180,14 @@ impl RemoteBucket<'_> {
         }
         self.permit.check()?;
         let is_write = call.method == Method::PUT;
-        let answer = self.line.call(call, &self.permit.moved).await;
+        let answer = if self.permit.is_for_command {
+            self.line.call_with_retries(call).await
+        } else {
+            self.line.call(call, &self.permit.moved).await
+        };
         let answer = answer.map_err(|why| CopyFault::unanswered(&why))?;
-        // A store can fail after it has sent the status 200.
-        if !answer.status.is_success() || element(&answer.body, "Code").is_some() {
-            let fault = CopyFault::of_answer(&answer);
+        if let Some(failure) = answer.failure() {
+            let fault = CopyFault::of_failure(&failure);
             if let Some(wait) = answer.retry_after(self.permit.clock.wall()) {
                 self.permit.pause_for(wait, &fault);
             }
@@ -215,20 +228,21 @@ impl RemoteBucket<'_> {
         &self,
         prefix: &str,
         length: usize,
-        markers: Vec<(&'static str, String)>,
+        (key_marker, version_marker): (&str, &str),
         headers: HeaderMap,
     ) -> Result<(Page, Answer), CopyFault> {
-        let mut query = vec![
-            ("versions", String::new()),
-            ("prefix", prefix.to_owned()),
-            ("encoding-type", "url".to_owned()),
-            ("max-keys", length.to_string()),
+        let length = length.to_string();
+        let parameters = [
+            ("key-marker", key_marker),
+            ("max-keys", length.as_str()),
+            ("prefix", prefix),
+            ("version-id-marker", version_marker),
         ];
-        query.extend(markers);
+        let query = listing_query(ListingKind::Versions, &parameters);
         let listed = self.send(Call {
-            query,
+            key: None,
             headers,
-            ..Call::default()
+            ..call(Method::GET, "", &query)
         });
         let answer = listed.await?;
         let page =
@@ -242,12 +256,9 @@ impl RemoteBucket<'_> {
         prefix: &str,
         after: &str,
     ) -> Result<KnownVersions, CopyFault> {
-        let mut markers = Vec::new();
         // MinIO refuses a marker without the prefix.
-        if !after.is_empty() && after.starts_with(prefix) {
-            markers.push(("key-marker", after.to_owned()));
-        }
-        let (page, answer) = self.list(prefix, PAGE, markers, check_data()).await?;
+        let after = if after.starts_with(prefix) { after } else { "" };
+        let (page, answer) = self.list(prefix, PAGE, (after, ""), check_data()).await?;
         let mut known = KnownVersions::new(page.versions);
         known.damage = damage(&answer);
         Ok(known)
@@ -273,10 +284,7 @@ impl RemoteBucket<'_> {
         loop {
             let after = versions.last().and_then(|last| last.version_id.clone());
             let length = if after.is_some() { PAGE } else { FIRST_PAGE };
-            let mut markers = Vec::new();
-            if let Some(after) = after {
-                markers.extend([("key-marker", key.to_owned()), ("version-id-marker", after)]);
-            }
+            let markers = after.as_deref().map_or(("", ""), |after| (key, after));
             let (page, _) = self.list(key, length, markers, HeaderMap::new()).await?;
             let goes_on =
                 page.is_truncated && page.versions.last().is_some_and(|last| last.key == key);
@@ -348,8 +356,7 @@ impl RemoteBucket<'_> {
             headers,
             ..call(Method::POST, key, &[("uploads", "")])
         });
-        let id = element(&created.await?.body, "UploadId");
-        let id = id.filter(|id| (1..=cairn_model::limits::KEY_LEN_MAX).contains(&id.len()));
+        let id = writes::upload_id(&created.await?.body);
         id.ok_or_else(|| CopyFault::unanswered("its answer has no upload ID"))
     }
 

@@ -90,7 +90,9 @@ impl SpareReplica<'_> {
             200..300 | 416 => Err(CopyMiss::Lacks("it has another length".to_owned())),
             404 | 405 => Err(CopyMiss::Unreachable("there is none".to_owned())),
             // Other ranges of a damaged replica can be readable.
-            _ => Err(CopyMiss::Lacks(CopyFault::of_answer(&answer).to_string())),
+            _ => Err(CopyMiss::Lacks(
+                CopyFault::of_failure(&answer.refusal()).to_string(),
+            )),
         }
     }
 }

@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use cairn_api::imports::usual_region;
 use cairn_api::replication::{MarkedKey, NewReplicationTarget, ReplicationTarget};
+use cairn_api::shell_word;
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
+use cairn_identity::ForeignKeys;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, SecretKey};
 use cairn_remote::s3::{Address, Call, Store, thumbprint};
@@ -24,8 +26,9 @@ use crate::{Replicator, tuning};
 /// The lowest bandwidth limit. Stores close the connections of slower senders.
 const BANDWIDTH_MIN: u64 = 16 << 10;
 /// The refusals that show wrong credentials. Any other one is about a permission that replication does not need.
-const WRONG_KEYS: [&str; 4] = [
+const WRONG_KEYS: [&str; 5] = [
     "AuthorizationHeaderMalformed",
+    "ExpiredToken",
     "InvalidAccessKeyId",
     "RequestTimeTooSkewed",
     "SignatureDoesNotMatch",
@@ -48,6 +51,33 @@ pub(crate) struct TargetInfo {
 }
 
 impl TargetInfo {
+    /// Says how to replace expired credentials. The command repeats every setting, because it replaces all of them.
+    pub(crate) fn renewal_advice(&self) -> String {
+        let (bandwidth, usual) = (
+            self.bandwidth.map(|limit| limit.to_string()),
+            usual_region(),
+        );
+        let mut words = vec![self.name.as_str(), &self.url];
+        if self.region != usual {
+            words.extend(["--region", &self.region]);
+        }
+        words.extend(
+            self.thumbprints
+                .iter()
+                .flat_map(|one| ["--thumbprint", one]),
+        );
+        words.extend(bandwidth.iter().flat_map(|limit| ["--bandwidth", limit]));
+        words.extend(self.omit_tags.then_some("--omit-tags"));
+        words.extend(self.shared.then_some("--shared"));
+        words.extend(self.accounts.iter().flat_map(|id| ["--account", id]));
+        let words: Vec<String> = words.into_iter().map(shell_word).collect();
+        format!(
+            "The target's temporary credentials have expired, and all changes stay queued. Set new credentials in \
+             CAIRN_TARGET_ACCESS_KEY, CAIRN_TARGET_SECRET_KEY and CAIRN_TARGET_SESSION_TOKEN, and run `cairn admin target add {}`.",
+            words.join(" ")
+        )
+    }
+
     fn report(self) -> ReplicationTarget {
         ReplicationTarget {
             name: self.name,
@@ -167,14 +197,15 @@ impl Replicator {
             .await
     }
 
-    fn connect(&self, target: &TargetInfo, secret: SecretKey) -> Result<StoreLine, S3Error> {
+    fn connect(&self, target: &TargetInfo, keys: &ForeignKeys) -> Result<StoreLine, S3Error> {
         let address = Address {
             url: &target.url,
             region: &target.region,
             access_key: &target.access_key,
+            session_token: keys.session_token(),
             thumbprints: &target.thumbprints,
         };
-        let clock = &self.service.clock;
+        let (clock, secret) = (&self.service.clock, SecretKey::new(keys.secret_key()));
         let store = Store::new(address, secret, self.allows_private, Arc::clone(clock))?;
         let mut line = StoreLine::new(
             StoreEndpoint::Target(Box::new(store)),
@@ -207,11 +238,11 @@ impl Replicator {
         if let Some(line) = lock(&self.lines).get(name).and_then(known) {
             return Ok((line, target));
         }
-        let secret = self
+        let keys = self
             .service
             .identities
             .open_foreign(&target.access_key, row.sealed_secret.clone());
-        let made = Arc::new(self.connect(&target, secret.await?)?);
+        let made = Arc::new(self.connect(&target, &keys.await?)?);
         let mut lines = lock(&self.lines);
         let line = lines.get(name).and_then(known).unwrap_or(made);
         lines.insert(
@@ -250,34 +281,35 @@ impl Replicator {
     ) -> Result<ReplicationTarget, TargetError> {
         let new = check_target(name, &request)?;
         self.require_released().await?;
-        let line = self.connect(&new, SecretKey::new(request.secret_key.as_str()));
+        let keys = ForeignKeys::new(&request.secret_key, request.session_token.as_deref())?;
+        let sealed = self.service.identities.seal_foreign(&new.access_key, &keys);
+        let sealed_secret = sealed.await?;
+        let line = self.connect(&new, &keys);
         let line = line.map_err(|_| {
             TargetError::Invalid(
                 "this is not the URL of a store, such as https://s3.example:9000".to_owned(),
             )
         })?;
-        let moved = Arc::default();
         let answer = tokio::select! {
             biased;
-            answer = line.call(Call::default(), &moved) => answer,
+            answer = line.call_with_retries(Call::default()) => answer,
             () = self.service.clock.sleep(tuning::TEST_PATIENCE) => Err("it does not answer".to_owned()),
         };
         let answer = answer
             .map_err(|why| TargetError::Invalid(format!("the store cannot be reached: {why}")))?;
-        let refusal = CopyFault::of_answer(&answer);
+        if let Some(failure) = answer.failure().filter(|one| one.kind.is_temporary()) {
+            return Err(TargetError::Invalid(format!("the store {failure}")));
+        }
+        let refusal = CopyFault::of_failure(&answer.refusal());
         if WRONG_KEYS.contains(&refusal.code.as_str()) {
             return Err(TargetError::Invalid(format!(
                 "the store does not accept the keys. {refusal}"
             )));
         }
-        let sealed = self
-            .service
-            .identities
-            .seal_foreign(&new.access_key, &request.secret_key);
         let target = wire::Target {
             name: new.name.clone(),
             document: serde_json::to_vec(&new).unwrap_or_default().into(),
-            sealed_secret: sealed.await?,
+            sealed_secret,
             destinations: 0,
         };
         self.change_target(target).await?;

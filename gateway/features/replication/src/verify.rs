@@ -8,7 +8,6 @@
 mod comparison;
 
 use std::pin::pin;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_api::replication::VerifiedPage;
@@ -146,7 +145,7 @@ impl Replicator {
         let runner = runner.ok_or_else(|| {
             not_compared(&destination.arn, "The gateway is starting or stopping.")
         })?;
-        let permit = SendPermit::new(&self.service.clock, Duration::MAX);
+        let permit = SendPermit::for_command(&self.service.clock);
         let is_damaged = self.service.path.may_have_unreadable_data().await;
         let comparison = PageComparison {
             service: &self.service,

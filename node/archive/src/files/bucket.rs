@@ -14,7 +14,9 @@ use cairn_digest::Md5;
 use cairn_remote::Secret;
 use cairn_remote::body::Incoming;
 use cairn_remote::s3::{Address, Answer, Ask, Call, Payload, Store, answer};
-use cairn_s3::client::{self, writes::element};
+use cairn_s3::S3Error;
+use cairn_s3::client::writes::element;
+use cairn_s3::client::{self, Failure, FailureKind, ListingKind};
 use cairn_s3::sigv4::SecretKey;
 use cairn_world::{Clock, lock};
 use futures_util::StreamExt as _;
@@ -27,13 +29,14 @@ use crate::{ArchiveError, BucketTarget, ErrorKind, Fault};
 
 /// For how long a request is repeated, once the store has answered. Before that, a wrong address must fail quickly.
 const PATIENCE: Duration = Duration::from_secs(180);
+const FIRST_PATIENCE: Duration = Duration::from_millis(700);
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(40);
 /// An attempt fails if neither a slice of its body is sent nor its response arrives for this long.
 const STALL: Duration = Duration::from_secs(60);
 const SLICE_LEN: usize = 128 << 10;
-/// The storage classes whose objects must be restored before a read, as a listing shows them.
-const ARCHIVE_CLASSES: [&str; 2] = ["<StorageClass>GLACIER<", "<StorageClass>DEEP_ARCHIVE<"];
+/// The storage classes whose objects must be restored before a read.
+const ARCHIVE_CLASSES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
 
 type Query<'a> = &'a [(&'static str, &'a str)];
 
@@ -67,29 +70,18 @@ enum Request<'a> {
     Delete,
 }
 
-/// Whether the same request can succeed later.
-fn is_temporary(answer: &Answer) -> bool {
-    match answer.status {
-        StatusCode::NOT_IMPLEMENTED | StatusCode::INSUFFICIENT_STORAGE => false,
-        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => true,
-        StatusCode::BAD_REQUEST | StatusCode::CONFLICT => {
-            let codes = [
-                "RequestTimeout",
-                "BadDigest",
-                "IncompleteBody",
-                "OperationAborted",
-                "ConditionalRequestConflict",
-            ];
-            codes.contains(&client::error_code(&answer.body).as_str())
-        }
-        status => status.is_server_error(),
+impl Request<'_> {
+    fn failure(self, answer: &Answer) -> Option<Failure> {
+        // The bytes of a file can look like anything, but the page of a proxy has neither a range nor an ETag.
+        let is_file = matches!(self, Self::Get { .. })
+            && (answer.status == StatusCode::PARTIAL_CONTENT
+                || (answer.status.is_success() && answer.header("etag").is_some()));
+        if is_file { None } else { answer.failure() }
     }
 }
 
 fn describe(answer: &Answer) -> String {
-    let (status, error) = (answer.status.as_u16(), client::describe_error(&answer.body));
-    let error = error.replace(char::is_control, " ");
-    let text = format!("the store answered with the status {status}. {error}");
+    let text = format!("the store {}", answer.refusal());
     text.trim_end_matches(['.', ' ']).to_owned()
 }
 
@@ -98,12 +90,14 @@ impl Bucket {
     pub(crate) fn new(
         target: &BucketTarget,
         secret: &Secret,
+        session_token: Option<&Secret>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, ArchiveError> {
         let address = Address {
             url: &target.endpoint,
             region: &target.region,
             access_key: &target.access_key,
+            session_token: session_token.map(Secret::as_str),
             thumbprints: &target.certificates()?,
         };
         let secret = SecretKey::new(secret.as_str());
@@ -127,13 +121,13 @@ impl Bucket {
     }
 
     fn refusal(&self, name: &str, answer: &Answer) -> ArchiveError {
-        let (why, code) = (describe(answer), client::error_code(&answer.body));
-        if answer.status == StatusCode::INSUFFICIENT_STORAGE {
+        let (why, failure) = (describe(answer), answer.refusal());
+        if failure.kind == FailureKind::Full {
             return self.error(ErrorKind::Full, name, &why);
         }
         let error = self.error(ErrorKind::Refused, name, &why);
         match answer.status.as_u16() {
-            _ if code == "InvalidObjectState" => error.and(
+            _ if failure.code == "InvalidObjectState" => error.and(
                 "The file is in an archive storage class. Restore the target's objects from that class first",
             ),
             301 | 307 | 400 => error.and("Check the URL and --region"),
@@ -163,23 +157,31 @@ impl Bucket {
         let (mut first_failure, mut pause) = (None, FIRST_PAUSE);
         loop {
             let (why, told) = match self.attempt(name, query, request).await {
-                Ok(answer) if !is_temporary(&answer) => {
-                    self.has_answered.store(true, Ordering::Relaxed);
-                    return Ok(answer);
-                }
-                Ok(answer) => {
-                    // Throttling shows that the address is right.
-                    let is_busy = matches!(answer.status.as_u16(), 429 | 503);
-                    self.has_answered.fetch_or(is_busy, Ordering::Relaxed);
-                    (describe(&answer), answer.retry_after(self.clock.wall()))
-                }
+                Ok(answer) => match request.failure(&answer).map(|failure| failure.kind) {
+                    Some(FailureKind::Expired) => {
+                        let error = self.error(ErrorKind::Expired, name, &describe(&answer));
+                        return Err(error.and(
+                            "The target's temporary credentials have expired or are not valid",
+                        ));
+                    }
+                    Some(kind) if kind.is_temporary() => {
+                        // Throttling shows that the address is right.
+                        let is_busy = kind == FailureKind::Throttled;
+                        self.has_answered.fetch_or(is_busy, Ordering::Relaxed);
+                        (describe(&answer), answer.retry_after(self.clock.wall()))
+                    }
+                    _ => {
+                        self.has_answered.store(true, Ordering::Relaxed);
+                        return Ok(answer);
+                    }
+                },
                 Err(why) => (why, None),
             };
             let now = self.clock.monotonic();
             let patience = if self.has_answered.load(Ordering::Relaxed) {
                 *lock(&self.patience)
             } else {
-                FIRST_PAUSE
+                FIRST_PATIENCE
             };
             if now - *first_failure.get_or_insert(now) >= patience {
                 return Err(self.error(ErrorKind::Unavailable, name, &why));
@@ -245,7 +247,7 @@ impl Bucket {
             headers: &[("range", &range)],
             ..Ask::default()
         };
-        let response = self.store.answer(ask).await;
+        let response = self.store.attempt(ask).await;
         let (head, body) = response.map_err(|e| e.message().to_owned())?.into_parts();
         let limit = if head.status.is_success() {
             len
@@ -266,31 +268,32 @@ impl Bucket {
             status: head.status,
             headers: head.headers,
             body: bytes.freeze(),
+            had_session_token: self.store.has_session_token(),
         })
     }
 
     /// Returns a page of the keys that begin with `start`, and the token of the next page.
     async fn page(
         &self,
+        kind: ListingKind,
         start: &str,
         options: Query<'_>,
     ) -> Result<(client::Page, Option<String>), ArchiveError> {
         let prefix = self.target.key(start);
-        let mut query = vec![("encoding-type", "url"), ("prefix", prefix.as_str())];
-        query.extend_from_slice(options);
-        // Some stores refuse a parameter without a value.
-        query.retain(|(name, value)| *name == "versions" || !value.is_empty());
+        let query =
+            client::listing_query(kind, &[options, &[("prefix", prefix.as_str())]].concat());
         let answer = self.send("", &query, Request::GetBucket).await?;
-        if !answer.status.is_success() {
+        if answer.failure().is_some() {
             return Err(self.refusal("", &answer));
         }
-        let text = String::from_utf8_lossy(&answer.body);
-        let is_archived = ARCHIVE_CLASSES.iter().any(|class| text.contains(class));
+        let unreadable = |error: S3Error| self.error(ErrorKind::Unavailable, "", error.message());
+        let mut listing = client::parse_listing(&answer.body).map_err(unreadable)?;
+        let mut classes = listing.objects.iter().map(|one| one.storage_class.as_str());
+        let is_archived = classes.any(|class| ARCHIVE_CLASSES.contains(&class));
         self.has_archived_files
             .fetch_or(is_archived, Ordering::Relaxed);
-        let page = client::parse_page(&answer.body);
-        let page = page.map_err(|e| self.error(ErrorKind::Unavailable, "", e.message()))?;
-        Ok((page, client::continuation_token(&answer.body)))
+        let token = listing.continuation_token.take();
+        Ok((listing.into_page().map_err(unreadable)?, token))
     }
 
     fn stuck_listing(&self, name: &str) -> ArchiveError {
@@ -315,9 +318,7 @@ impl Bucket {
             }
             StatusCode::OK | StatusCode::PARTIAL_CONTENT => Ok(Ok(answer.body.into())),
             StatusCode::RANGE_NOT_SATISFIABLE => Ok(Ok(BytesMut::new())),
-            StatusCode::NOT_FOUND if client::error_code(&answer.body) != "NoSuchBucket" => {
-                Ok(Err(Fault::Missing))
-            }
+            StatusCode::NOT_FOUND if answer.refusal().is_absence() => Ok(Err(Fault::Missing)),
             _ => Err(self.refusal(name, &answer)),
         }
     }
@@ -341,7 +342,7 @@ impl Bucket {
         if answer.header("x-amz-delete-marker") == Some("true") {
             self.has_added_delete_marker.store(true, Ordering::Relaxed);
         }
-        if answer.status.is_success() || answer.status == StatusCode::NOT_FOUND {
+        if answer.failure().is_none() || answer.status == StatusCode::NOT_FOUND {
             return Ok(());
         }
         let action = version.map_or("s3:DeleteObject", |_| "s3:DeleteObjectVersion");
@@ -402,7 +403,7 @@ impl Files for Bucket {
 
     async fn top(&self) -> Result<Vec<String>, ArchiveError> {
         let (page, _) = self
-            .page("", &[("list-type", "2"), ("delimiter", "/")])
+            .page(ListingKind::Objects, "", &[("delimiter", "/")])
             .await?;
         self.detect_object_lock().await?;
         let keys = page.versions.iter().map(|object| &object.key);
@@ -418,9 +419,11 @@ impl Files for Bucket {
         if self.object_lock().is_some() {
             return self.list_versioned(folder, after).await;
         }
-        let options = [("list-type", "2"), ("continuation-token", after)];
-        let (page, next) = self.page(&format!("{folder}/"), &options).await?;
-        let next = next.filter(|token| page.is_truncated && !token.is_empty());
+        let options = [("continuation-token", after)];
+        let (page, next) = self
+            .page(ListingKind::Objects, &format!("{folder}/"), &options)
+            .await?;
+        let next = next.filter(|_| page.is_truncated);
         if page.is_truncated && (next.is_none() || next == from) {
             return Err(self.stuck_listing(folder));
         }
@@ -451,7 +454,7 @@ impl Files for Bucket {
 
     async fn write(&self, name: &str, bytes: Bytes) -> Result<(), ArchiveError> {
         let answer = self.put(name, &[], &bytes).await?;
-        if answer.status.is_success() {
+        if answer.failure().is_none() {
             return Ok(());
         }
         let refusal = self.refusal(name, &answer);
@@ -520,7 +523,12 @@ mod tests {
             }
             heads
         });
-        let bucket = Bucket::new(&target, &Secret::new("secret"), Arc::new(RealClock::new()));
+        let bucket = Bucket::new(
+            &target,
+            &Secret::new("secret"),
+            None,
+            Arc::new(RealClock::new()),
+        );
         (Arc::new(bucket.unwrap()), server)
     }
 
@@ -619,12 +627,40 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn temporary_errors_and_expired_credentials_are_neither_absence_nor_content() {
+        for (response, kind) in [
+            (error(400, "RequestTimeout"), ErrorKind::Unavailable),
+            (error(400, "Throttling"), ErrorKind::Unavailable),
+            (error(200, "InternalError"), ErrorKind::Unavailable),
+            (response(200, "<html></html>"), ErrorKind::Unavailable),
+            (response(404, "404 page not found"), ErrorKind::Unavailable),
+            (error(400, "ExpiredToken"), ErrorKind::Expired),
+        ] {
+            let mut responses = vec![error(404, "NoSuchKey")];
+            responses.extend(vec![response; 4]);
+            let (files, _server) = scripted(responses).await;
+            files.set_patience(Duration::ZERO);
+            assert_eq!(files.read("a", 0, 3).await, Ok(Err(Fault::Missing)));
+            assert_eq!(files.read("a", 0, 3).await.unwrap_err().kind(), kind);
+            assert_eq!(files.list("packs", None).await.unwrap_err().kind(), kind);
+            assert_eq!(files.write("a", "a".into()).await.unwrap_err().kind(), kind);
+            assert_eq!(files.remove("a").await.unwrap_err().kind(), kind);
+        }
+    }
+
+    #[tokio::test]
     async fn throttling_archived_files_and_a_missing_bucket_are_no_damage() {
+        let listing = |class: &str| {
+            let time = "<LastModified>2026-01-01T00:00:00Z</LastModified>";
+            let object =
+                format!("<Key>p/a</Key>{time}<Size>1</Size><StorageClass>{class}</StorageClass>");
+            response(200, &format!("<R><Contents>{object}</Contents></R>"))
+        };
         let (files, _server) = scripted(vec![
             error(503, "SlowDown"),
             error(503, "SlowDown"),
-            response(200, "<R><StorageClass>GLACIER_IR</StorageClass></R>"),
-            response(200, "<R><StorageClass>DEEP_ARCHIVE</StorageClass></R>"),
+            listing("GLACIER_IR"),
+            listing("DEEP_ARCHIVE"),
             error(403, "InvalidObjectState"),
             error(404, "NoSuchBucket"),
         ])

@@ -176,12 +176,11 @@ impl KeyTask<'_> {
         headers: HeaderMap,
     ) -> Result<Answer, CopyFault> {
         if checksum(source).is_some_and(|one| one.checksum.algorithm().is_extended()) {
-            // Stores use different codes for an unknown algorithm, but none of these.
-            let unrelated = ["BadDigest", "InvalidStorageClass", "RequestTimeout"];
+            // Stores use different codes for an unknown algorithm.
             match self.upload_with(source, headers.clone()).await {
                 Err(fault)
-                    if matches!(fault.status, 400 | 501)
-                        && unrelated.iter().all(|code| fault.code != *code) => {}
+                    if matches!(fault.status, 400 | 501) && fault.code != "InvalidStorageClass" => {
+                }
                 sent => return sent,
             }
             if let Some(row) = &mut source.row.attributes {
@@ -440,7 +439,7 @@ impl KeyTask<'_> {
             Ok(answer) => return Ok(answer),
             Err(fault) => fault,
         };
-        if matches!(fault.status, 400 | 412) {
+        if matches!(fault.status, 400 | 412) || fault.code == "BadDigest" {
             // These parts will never be accepted.
             remote.abort(self.key.as_str(), &upload).await;
             self.note_upload(source, "");

@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 use cairn_boxed::boxed;
 use cairn_s3::Timestamp;
 use cairn_s3::client::writes::element;
-use cairn_s3::client::{self, Marker, StoredVersion};
+use cairn_s3::client::{self, ListingKind, Marker, StoredVersion};
 use http::StatusCode;
 
 use super::{Bucket, Request};
@@ -72,11 +72,10 @@ impl Bucket {
     /// Returns a page of the versions whose names begin with `start`.
     async fn version_page(&self, start: &str, from: &Marker) -> Result<client::Page, ArchiveError> {
         let options = [
-            ("versions", ""),
             ("key-marker", from.key.as_str()),
             ("version-id-marker", from.version_id.as_str()),
         ];
-        Ok(self.page(start, &options).await?.0)
+        Ok(self.page(ListingKind::Versions, start, &options).await?.0)
     }
 
     /// Accepts the markers of the next page, unless they would repeat a page.
@@ -216,7 +215,7 @@ impl Bucket {
             .put(name, &query, &retention_document(mode, &until))
             .await?;
         // A store refuses to shorten a lock, and to change its mode.
-        if !answer.status.is_success() {
+        if answer.failure().is_some() {
             let existing = self.retention(name, version).await?;
             if existing.until_ms >= until_ms {
                 return Ok(());
@@ -227,7 +226,7 @@ impl Bucket {
                     .await?;
             }
         }
-        if answer.status.is_success() {
+        if answer.failure().is_none() {
             return Ok(());
         }
         let why = format!(
