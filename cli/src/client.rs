@@ -30,6 +30,7 @@ use cairn_api::route::{NoContent, Route, Streamed};
 use cairn_api::routes;
 use cairn_api::status::PLAIN_HTTP_REFUSED;
 use cairn_dirs::endpoint::Endpoint;
+use cairn_s3::client::Failure;
 use cairn_transfer::{LineFault, StoreAnswer, StoreLine, StoreRequest};
 use cairn_world::real::RealClock;
 use cairn_world::{Clock as _, lock};
@@ -59,9 +60,7 @@ struct Refusal {
 
 #[derive(Debug, Deserialize)]
 struct RefusalBody {
-    #[serde(alias = "Code")]
     code: String,
-    #[serde(alias = "Message")]
     message: String,
 }
 
@@ -378,14 +377,15 @@ pub(crate) fn unexpected_response(
     status: http::StatusCode,
     text: &str,
 ) -> Fatal {
-    match quick_xml::de::from_str::<RefusalBody>(text) {
-        Ok(error) if error.message == PLAIN_HTTP_REFUSED => {
+    let Failure { message, .. } = Failure::read(status.as_u16(), |_| None, text.as_bytes());
+    match message.as_str() {
+        PLAIN_HTTP_REFUSED => {
             let url = endpoint.url.replacen("http://", "https://", 1);
             let why = format!("this port expects HTTPS. Use {url} in --endpoint or CAIRN_ENDPOINT");
             Fatal::refused(EXPECTS_HTTPS, why)
         }
-        Ok(error) => endpoint.unreached(format_args!("{status}: {}", printable(&error.message))),
-        Err(_) => endpoint.unreached(status),
+        "" => endpoint.unreached(status),
+        message => endpoint.unreached(format_args!("{status}: {}", printable(message))),
     }
 }
 

@@ -123,6 +123,7 @@ async fn objects(
             last_modified: time(one.modified_ms),
             as_of: has_past.then(|| time(one.modified_ms)),
             storage_class: storage_classes::shown(one.storage_class).to_owned(),
+            ..ListedObject::default()
         });
     Ok(PrintedPage {
         lines: lines_of(

@@ -2,9 +2,9 @@
 
 use cairn_api::route::Route;
 use cairn_api::routes;
+use cairn_s3::client::{ListedObject, Marker};
 
-use crate::buckets::{BucketVersioning, ListedVersion, VersionPage};
-use crate::listing::decoded;
+use crate::buckets::{BucketVersioning, VersionPage};
 use crate::removal::check_is_no_snapshot;
 use crate::store::{DeletionTarget, NO_HEADERS};
 use crate::{NameFilter, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped};
@@ -28,22 +28,23 @@ impl RemoteStore<'_> {
         if self.versioning(bucket)? == BucketVersioning::Disabled {
             return Ok(false);
         }
-        let first = self.versions(bucket, "")?;
-        Ok(first.is_truncated || !first.versions.is_empty() || !first.markers.is_empty())
+        let first = self.versions(bucket, &[], &Marker::default())?;
+        Ok(first.next.is_some() || !first.versions.is_empty() || !first.markers.is_empty())
     }
 
     /// Whether a bucket has Object Lock, or the user may not know.
     fn may_have_locks(&self, bucket: &str) -> Result<bool> {
         let path = format!("/{}?object-lock", escaped(bucket));
         let answer = self.send("GET", &path, NO_HEADERS, &[])?;
-        Ok(answer.is_success() || answer.status == 403)
+        let failure = answer.failure();
+        Ok(!failure.is_some_and(|one| one.is_absence() || one.is_unsupported()))
     }
 
     /// Whether a bucket is known to have snapshots. Other stores do not know the request.
-    fn has_snapshots(&self, bucket: &str) -> bool {
+    fn has_snapshots(&self, bucket: &str) -> Result<bool> {
         let path = routes::ListSnapshots::new(bucket).target();
-        let answer = self.send_at_most(2, "GET", &path, NO_HEADERS, &[]);
-        answer.is_ok_and(|answer| answer.json("/snapshots/0").is_some())
+        let answer = self.send("GET", &path, NO_HEADERS, &[])?;
+        Ok(answer.json("/snapshots/0").is_some())
     }
 }
 
@@ -92,7 +93,7 @@ impl TransferRun<'_> {
     /// Returns why the content of a bucket keeps it from being removed.
     fn obstacle(&self, whole: &ObjectName, removal: BucketRemoval) -> Result<Option<&'static str>> {
         let bucket = &whole.bucket;
-        if self.store.has_snapshots(bucket) {
+        if self.store.has_snapshots(bucket)? {
             return Ok(Some(
                 "it has snapshots, so nothing is deleted. Delete the snapshots first",
             ));
@@ -156,13 +157,11 @@ impl TransferRun<'_> {
         whole: &ObjectName,
         step: impl Fn(VersionPage) -> Result<()>,
     ) -> Result<()> {
-        let mut current = Some(self.store.versions(&whole.bucket, "")?);
+        let list = |from: &Marker| self.store.versions(&whole.bucket, &[], from);
+        let mut current = Some(list(&Marker::default())?);
         while let Some(page) = current {
             // Not every store continues a listing after a version that has been deleted.
-            let next = page
-                .next()
-                .map(|start| self.store.versions(&whole.bucket, &start));
-            current = next.transpose()?;
+            current = page.next.as_ref().map(list).transpose()?;
             step(page)?;
         }
         Ok(())
@@ -171,11 +170,11 @@ impl TransferRun<'_> {
 
 fn targets(
     whole: &ObjectName,
-    versions: impl IntoIterator<Item = ListedVersion>,
+    versions: impl IntoIterator<Item = ListedObject>,
 ) -> Vec<DeletionTarget> {
-    let target = |version: ListedVersion| DeletionTarget {
-        object: whole.joined(&decoded(&version.key)),
-        version_id: Some(version.version_id),
+    let target = |version: ListedObject| DeletionTarget {
+        object: whole.joined(&version.key),
+        version_id: version.version_id,
     };
     versions.into_iter().map(target).collect()
 }

@@ -3,7 +3,7 @@
 use cairn_api::anonymous::AnonymousReport;
 use cairn_api::routes;
 use cairn_api::usage::Usage;
-use quick_xml::events::Event;
+use cairn_s3::client::writes;
 use serde::Serialize;
 
 use crate::store::NO_HEADERS;
@@ -24,21 +24,6 @@ pub struct BucketStatus {
     pub anonymous: Option<AnonymousReport>,
     /// The usage and the quota.
     pub usage: Option<Usage>,
-}
-
-/// Returns the text of the first element with this name.
-fn element_text(document: &[u8], name: &str) -> Option<String> {
-    let mut reader = quick_xml::Reader::from_reader(document);
-    loop {
-        let start = reader.buffer_position() as usize;
-        match reader.read_event().ok()? {
-            Event::Start(tag) if tag.local_name().as_ref() == name => {
-                return quick_xml::de::from_reader(document.get(start..)?).ok();
-            }
-            Event::Eof => return None,
-            _ => {}
-        }
-    }
 }
 
 impl RemoteStore<'_> {
@@ -96,7 +81,8 @@ impl RemoteStore<'_> {
             NO_HEADERS,
             &[],
         )?;
-        let value = || element_text(&answer.body, element).unwrap_or_else(|| "Disabled".to_owned());
-        Ok(matches!(answer.status, 200 | 404).then(value))
+        let is_known = answer.failure().is_none_or(|one| one.is_absence());
+        let value = writes::element(&answer.body, element);
+        Ok(is_known.then(|| value.unwrap_or_else(|| "Disabled".to_owned())))
     }
 }

@@ -1,9 +1,10 @@
 //! Creates buckets, reads and changes their settings, and lists their versions.
 
 use cairn_objects::names::is_bucket_name;
+use cairn_s3::client::{ListedObject, ListingKind, Marker};
 use serde::{Deserialize, Serialize};
 
-use crate::listing::decoded;
+use crate::listing::{incomplete_listing, listing_path};
 use crate::store::{HeaderList, NO_HEADERS, StoreAnswer, with_md5};
 use crate::{RemoteStore, Result, TransferError, escaped};
 
@@ -35,44 +36,12 @@ impl BucketVersioning {
     }
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct ListedVersion {
-    pub(crate) key: String,
-    pub(crate) version_id: String,
-    pub(crate) is_latest: bool,
-    #[serde(default)]
-    pub(crate) size: u64,
-    #[serde(default, rename = "ETag")]
-    pub(crate) etag: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
+/// Every version and delete marker in it has an ID.
 pub(crate) struct VersionPage {
-    #[serde(default, rename = "Version")]
-    pub(crate) versions: Vec<ListedVersion>,
-    #[serde(default, rename = "DeleteMarker")]
-    pub(crate) markers: Vec<ListedVersion>,
-    pub(crate) is_truncated: bool,
-    #[serde(default)]
-    pub(crate) next_key_marker: String,
-    #[serde(default)]
-    next_version_id_marker: String,
-}
-
-impl VersionPage {
-    /// Returns the parameters of the next page.
-    pub(crate) fn next(&self) -> Option<String> {
-        let mut query = format!("&key-marker={}", escaped(&decoded(&self.next_key_marker)));
-        if !self.next_version_id_marker.is_empty() {
-            query += &format!(
-                "&version-id-marker={}",
-                escaped(&self.next_version_id_marker)
-            );
-        }
-        self.is_truncated.then_some(query)
-    }
+    pub(crate) versions: Vec<ListedObject>,
+    pub(crate) markers: Vec<ListedObject>,
+    /// Where the next page begins, if there is one.
+    pub(crate) next: Option<Marker>,
 }
 
 impl RemoteStore<'_> {
@@ -166,25 +135,39 @@ impl RemoteStore<'_> {
             Some(text) => self
                 .send("PUT", &path, &with_md5(headers, text), text.as_bytes())?
                 .confirmation(),
-            None => self.send("DELETE", &path, NO_HEADERS, &[])?.deletion(),
+            None => self.send("DELETE", &path, &headers, &[])?.deletion(),
         }
     }
 
-    /// Lists a page of versions. `start` has further parameters, such as those from the page before.
-    pub(crate) fn versions(&self, bucket: &str, start: &str) -> Result<VersionPage> {
-        let path = format!("/{}/?versions&encoding-type=url{start}", escaped(bucket));
-        let page: VersionPage = self
-            .send("GET", &path, NO_HEADERS, &[])?
-            .document("ListVersionsResult")?;
-        if page
-            .next()
-            .is_some_and(|next| next == start || page.next_key_marker.is_empty())
-        {
-            return Err(TransferError::new(
-                "the listing",
-                "it is incomplete, and names no next page",
-            ));
+    /// Lists a page of versions. `selection` has further parameters, such as the prefix.
+    pub(crate) fn versions(
+        &self,
+        bucket: &str,
+        selection: &[(&'static str, &str)],
+        from: &Marker,
+    ) -> Result<VersionPage> {
+        let markers = [
+            ("key-marker", from.key.as_str()),
+            ("version-id-marker", from.version_id.as_str()),
+        ];
+        let path = listing_path(
+            bucket,
+            ListingKind::Versions,
+            &[selection, &markers].concat(),
+        );
+        let answer = self.send("GET", &path, NO_HEADERS, &[])?;
+        let page = answer.listing(ListingKind::Versions)?;
+        if page.is_truncated && (page.next == *from || page.next.key.is_empty()) {
+            return Err(incomplete_listing());
         }
-        Ok(page)
+        if page.objects.iter().any(|one| one.version_id.is_none()) {
+            return Err(TransferError::new("the listing", "a version has no ID"));
+        }
+        let (markers, versions) = (page.objects.into_iter()).partition(|one| one.is_delete_marker);
+        Ok(VersionPage {
+            versions,
+            markers,
+            next: page.is_truncated.then_some(page.next),
+        })
     }
 }

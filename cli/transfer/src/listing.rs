@@ -1,12 +1,14 @@
 //! Lists buckets, objects, and the chunks of an object.
 
 use cairn_model::limits::CHUNK_LEN_MAX;
-use percent_encoding::percent_decode_str;
+use cairn_s3::client::{self, ListedObject, ListingKind, ParsedListing, writes};
 use serde::Deserialize;
 
 use crate::head::doubts_data;
 use crate::store::NO_HEADERS;
-use crate::{HeaderList, NameFilter, ObjectName, RemoteStore, Result, TransferError, escaped};
+use crate::{
+    HeaderList, NameFilter, ObjectName, RemoteStore, Result, StoreAnswer, TransferError, escaped,
+};
 
 /// A bucket of the account.
 #[derive(Debug, Deserialize)]
@@ -16,26 +18,6 @@ pub struct ListedBucket {
     pub name: String,
     /// When it was created.
     pub creation_date: String,
-}
-
-/// An object in a listing.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct ListedObject {
-    /// The whole key.
-    pub key: String,
-    /// The length in bytes.
-    pub size: u64,
-    /// The ETag, without quotes.
-    #[serde(rename = "ETag")]
-    pub etag: String,
-    /// When it was written.
-    pub last_modified: String,
-    /// The time that selects the object in a read of the past, if the listing includes that time.
-    pub as_of: Option<String>,
-    /// The storage class.
-    #[serde(default)]
-    pub storage_class: String,
 }
 
 /// A page of a listing.
@@ -49,23 +31,6 @@ pub struct ListingPage {
     pub next: Option<String>,
     /// Whether the store was asked, and may have objects that cannot be read.
     pub(crate) has_doubts: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct PageDocument {
-    #[serde(default)]
-    contents: Vec<ListedObject>,
-    #[serde(default)]
-    common_prefixes: Vec<CommonPrefix>,
-    is_truncated: bool,
-    next_continuation_token: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct CommonPrefix {
-    prefix: String,
 }
 
 /// Bytes of an object that are all or a range of one chunk.
@@ -129,10 +94,34 @@ pub(crate) struct ChunkList {
     pub(crate) pieces: Vec<ObjectPiece>,
 }
 
-pub(crate) fn decoded(key: &str) -> String {
-    percent_decode_str(&key.replace('+', " "))
-        .decode_utf8_lossy()
-        .into_owned()
+pub(crate) fn listing_path(
+    bucket: &str,
+    kind: ListingKind,
+    parameters: &[(&'static str, &str)],
+) -> String {
+    client::target(
+        "",
+        bucket,
+        Some(""),
+        &client::listing_query(kind, parameters),
+    )
+}
+
+pub(crate) fn incomplete_listing() -> TransferError {
+    TransferError::new("the listing", "it is incomplete, and names no next page")
+}
+
+impl StoreAnswer {
+    pub(crate) fn listing(&self, kind: ListingKind) -> Result<ParsedListing> {
+        let document = self.xml(match kind {
+            ListingKind::Objects => "ListBucketResult",
+            ListingKind::Versions => "ListVersionsResult",
+        })?;
+        // A sync deletes what the listing lacks, so the listing has to say where it ends.
+        writes::element(document, "IsTruncated").ok_or_else(incomplete_listing)?;
+        client::parse_listing(document)
+            .map_err(|error| TransferError::new("the answer", error.message()))
+    }
 }
 
 impl RemoteStore<'_> {
@@ -201,37 +190,23 @@ impl RemoteStore<'_> {
         is_recursive: bool,
         token: Option<&str>,
     ) -> Result<ListingPage> {
-        let mut path = format!(
-            "/{}/?list-type=2&encoding-type=url&prefix={}",
-            escaped(&prefix.bucket),
-            escaped(&prefix.key)
-        );
-        if !is_recursive {
-            path.push_str("&delimiter=%2F");
-        }
-        path.extend(token.map(|token| format!("&continuation-token={}", escaped(token))));
+        let parameters = [
+            ("continuation-token", token.unwrap_or_default()),
+            ("delimiter", if is_recursive { "" } else { "/" }),
+            ("prefix", prefix.key.as_str()),
+        ];
+        let path = listing_path(&prefix.bucket, ListingKind::Objects, &parameters);
         let answer = self.send("GET", &path, headers, &[])?;
-        let mut page: PageDocument = answer.document("ListBucketResult")?;
+        let page = answer.listing(ListingKind::Objects)?;
         let next = page
-            .next_continuation_token
-            .filter(|next| !next.is_empty() && Some(next.as_str()) != token);
+            .continuation_token
+            .filter(|next| Some(next.as_str()) != token);
         if page.is_truncated && next.is_none() {
-            return Err(TransferError::new(
-                "the listing",
-                "it is incomplete, and names no next page",
-            ));
-        }
-        for object in &mut page.contents {
-            object.key = decoded(&object.key);
-            object.etag = object.etag.trim_matches('"').to_owned();
+            return Err(incomplete_listing());
         }
         Ok(ListingPage {
-            folders: page
-                .common_prefixes
-                .iter()
-                .map(|one| decoded(&one.prefix))
-                .collect(),
-            objects: page.contents,
+            folders: page.common_prefixes,
+            objects: page.objects,
             has_doubts: doubts_data(&answer.headers),
             next,
         })

@@ -1,5 +1,7 @@
 //! The operations of S3 on objects that transfers need.
 
+use cairn_s3::api::CompletedPart;
+use cairn_s3::client::writes;
 use serde::Deserialize;
 
 use crate::head::{ObjectHead, data_check};
@@ -19,15 +21,10 @@ pub(crate) enum OldObject {
     Found(ObjectHead),
 }
 
-#[derive(Deserialize)]
-struct Written {
-    #[serde(rename = "ETag")]
-    etag: String,
-}
-
 pub(crate) fn written_etag(answer: &StoreAnswer, root: &str) -> Result<String> {
-    let written: Written = answer.document(root)?;
-    Ok(written.etag.trim_matches('"').to_owned())
+    let etag = writes::element(answer.xml(root)?, "ETag");
+    let etag = etag.ok_or_else(|| TransferError::new("the answer", "it lacks the ETag"))?;
+    Ok(etag.trim_matches('"').to_owned())
 }
 
 impl TransferRun<'_> {
@@ -243,18 +240,14 @@ impl<'a> MultipartUpload<'a> {
         object: &ObjectName,
         headers: &HeaderList,
     ) -> Result<Self> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct Begun {
-            upload_id: String,
-        }
         let answer = run
             .store
             .send("POST", &format!("{}?uploads", object.path()), headers, &[])?;
-        let begun: Begun = answer.document("InitiateMultipartUploadResult")?;
+        let id = writes::upload_id(answer.xml("InitiateMultipartUploadResult")?);
+        let id = id.ok_or_else(|| TransferError::new("the answer", "it lacks the upload ID"))?;
         Ok(Self {
             run,
-            path: format!("{}?uploadId={}", object.path(), escaped(&begun.upload_id)),
+            path: format!("{}?uploadId={}", object.path(), escaped(&id)),
             is_complete: false,
         })
     }
@@ -266,15 +259,17 @@ impl<'a> MultipartUpload<'a> {
 
     /// Makes the object of the parts with these ETags, and returns its own.
     pub(crate) fn complete(mut self, etags: &[String]) -> Result<String> {
-        let part = |(etag, number)| {
-            format!("<Part><PartNumber>{number}</PartNumber><ETag>\"{etag}\"</ETag></Part>")
+        let part = |(etag, number): (&String, u32)| CompletedPart {
+            number,
+            etag: etag.clone(),
+            checksum: None,
         };
-        let parts: String = etags.iter().zip(1..).map(part).collect();
-        let document = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
+        let parts: Vec<_> = etags.iter().zip(1..).map(part).collect();
+        let document = writes::completion(&parts);
         let headers = self.run.wanted.key_headers();
         let answer = self
             .run
-            .make_object("POST", &self.path, &headers, document.as_bytes())?;
+            .make_object("POST", &self.path, &headers, &document)?;
         let etag = written_etag(&answer, "CompleteMultipartUploadResult")?;
         self.is_complete = true;
         Ok(etag)

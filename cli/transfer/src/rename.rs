@@ -8,14 +8,15 @@ mod tests;
 
 use cairn_api::commits::{Commit, CommitAction, CommitCopy, CommitOperation, Committed};
 use cairn_api::routes;
+use cairn_s3::client::ListingKind;
 use cairn_world::Entropy as _;
 use cairn_world::real::OsEntropy;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 pub use self::folder::{MovedFolder, StartedMove};
+use crate::listing::listing_path;
 use crate::store::NO_HEADERS;
-use crate::{HeaderList, ObjectName, RemoteStore, Result, StoreAnswer, TransferError, escaped};
+use crate::{HeaderList, ObjectName, RemoteStore, Result, StoreAnswer, TransferError};
 
 const NAME_TAKEN: &str = "PreconditionFailed";
 const NO_SOURCE: &str = "NoSuchKey";
@@ -41,12 +42,6 @@ pub struct MovedObject {
     pub to: ObjectName,
     /// Whether the new name had an object, if the store tells.
     pub replaced: Option<bool>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct KeyCount {
-    key_count: u64,
 }
 
 /// Reads a response of the JSON API.
@@ -100,12 +95,12 @@ impl MoveOrder<'_> {
             return Ok(());
         }
         let (to, folder) = (&self.to, self.to.as_folder());
-        let (bucket, prefix) = (escaped(&folder.bucket), escaped(&folder.key));
-        let path = format!("/{bucket}/?list-type=2&encoding-type=url&max-keys=1&prefix={prefix}");
-        // A rename needs no permission to list, and does not wait for this request to be repeated.
-        let listed = self.store.send_at_most(1, "GET", &path, NO_HEADERS, &[]);
-        let listed = listed.and_then(|answer| answer.document::<KeyCount>("ListBucketResult"));
-        if listed.is_ok_and(|listed| listed.key_count > 0) {
+        let first = [("max-keys", "1"), ("prefix", &folder.key)];
+        let path = listing_path(&folder.bucket, ListingKind::Objects, &first);
+        let answer = self.store.send("GET", &path, NO_HEADERS, &[])?;
+        // A rename needs no permission to list.
+        let listed = answer.listing(ListingKind::Objects);
+        if listed.is_ok_and(|listed| !listed.objects.is_empty()) {
             let why = format!(
                 "this is a folder, so nothing was moved. To move the object into the folder, write {folder}. To give the \
                  object the folder's name, add --no-clobber"

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_objects::Timestamp;
+use cairn_s3::client::Failure;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
@@ -26,13 +26,31 @@ pub(crate) fn pause(
     Some(asked.unwrap_or(half) + jitter)
 }
 
-/// Reads `Retry-After`, which has seconds or a date.
-pub(crate) fn asked_pause(text: &str, now_millis: u64) -> Option<Duration> {
-    if let Ok(seconds) = text.trim().parse() {
-        return Some(Duration::from_secs(seconds));
+/// For how long a request is repeated after a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Retry {
+    Never,
+    /// A few times, with this pause instead of the usual one. The failure can be final too, so the caller gets the last answer.
+    Briefly(Option<Duration>),
+    /// For the time that the user allows.
+    Patiently,
+}
+
+impl Retry {
+    pub(crate) fn after(failure: &Failure) -> Self {
+        match failure.status {
+            // A HEAD gets a 400 for the wrong customer key, and a proxy's 404 can mean that a route of Cairn is missing.
+            _ if failure.is_ambiguous() => Self::Briefly(Some(Duration::ZERO)),
+            _ if !failure.kind.is_temporary() => Self::Never,
+            404 => Self::Briefly(Some(Duration::ZERO)),
+            // A wrong digest is also the answer to a delta that does not fit.
+            _ if failure.code == "BadDigest" => Self::Briefly(Some(Duration::ZERO)),
+            // The endpoint can be a web server, and a conflict can last as long as an import.
+            200..300 if failure.code.is_empty() => Self::Briefly(None),
+            409 => Self::Briefly(None),
+            _ => Self::Patiently,
+        }
     }
-    let then = Timestamp::from_http_date(text)?.millis();
-    Some(Duration::from_millis(then.saturating_sub(now_millis)))
 }
 
 /// The failures since the last answer. Without this count, each file of a folder would wait for a stopped store.
@@ -60,6 +78,8 @@ impl StoreOutage {
 
 #[cfg(test)]
 mod tests {
+    use cairn_s3::client::retry_after;
+
     use super::*;
 
     const MINUTE: Duration = Duration::from_secs(60);
@@ -78,7 +98,7 @@ mod tests {
 
     #[test]
     fn no_request_comes_before_the_time_that_the_store_has_named() {
-        let after = |text| pause(1, asked_pause(text, 2_000), MINUTE, 0);
+        let after = |text| pause(1, retry_after(text, 2_000), MINUTE, 0);
         assert_eq!(after("9"), Some(Duration::from_secs(9)));
         assert_eq!(
             after("Thu, 01 Jan 1970 00:00:09 GMT"),

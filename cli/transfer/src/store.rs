@@ -9,28 +9,19 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_api::route::{NoContent, Route};
 use cairn_digest::{Md5, Sha256};
+use cairn_s3::client::{self, Failure, FailureKind, QuickRetries};
+use cairn_s3::uri;
 use cairn_world::real::{OsEntropy, RealClock};
 use cairn_world::{Clock as _, Entropy as _, lock};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use quick_xml::events::Event;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::retries::{self, StoreOutage};
+use crate::retries::{self, Retry, StoreOutage};
 use crate::{Result, TransferError, TransferOutput};
 
 /// After this many attempts the user learns what the command waits for. An unreachable store is reported at once.
 const SILENT_ATTEMPTS: u32 = 4;
-/// Refusals that the line has caused.
-const LINE_FAULTS: [&str; 3] = ["BadDigest", "IncompleteBody", "RequestTimeout"];
-/// Refusals for lack of space. They have various statuses, and even 200 if the answer had begun.
-const LACK_OF_SPACE: [&str; 2] = ["InsufficientStorage", "QuotaExceeded"];
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
 pub(crate) const NO_HEADERS: &HeaderList = &HeaderList::new();
 
 /// Headers by their names in lower case.
@@ -39,7 +30,7 @@ pub type HeaderList = BTreeMap<String, String>;
 /// Encodes a value of a query, or a segment of a path.
 #[must_use]
 pub fn escaped(text: &str) -> String {
-    utf8_percent_encode(text, ESCAPED).to_string()
+    uri::encode(text).into_owned()
 }
 
 pub(crate) fn with_md5(mut headers: HeaderList, document: &str) -> HeaderList {
@@ -77,8 +68,7 @@ impl ObjectName {
     }
 
     pub(crate) fn encoded(&self) -> String {
-        let parts: Vec<_> = self.key.split('/').map(escaped).collect();
-        format!("{}/{}", escaped(&self.bucket), parts.join("/"))
+        format!("{}/{}", escaped(&self.bucket), uri::encode_path(&self.key))
     }
 
     /// Returns the header that lets a request use the chunks of this object from an offset on.
@@ -207,7 +197,28 @@ impl StoreAnswer {
     /// Whether another attempt can get another answer.
     #[must_use]
     pub fn is_temporary(&self) -> bool {
-        matches!(self.status, 408 | 429 | 500 | 502..=504)
+        self.failure().is_some_and(|one| one.kind.is_temporary())
+    }
+
+    fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name).map(String::as_str)
+    }
+
+    /// Returns the failure in an answer whose body is not an object, also if its status is 200.
+    pub(crate) fn failure(&self) -> Option<Failure> {
+        Failure::find(self.status, |name| self.header(name), &self.body)
+    }
+
+    fn retry_of(&self, request: &StoreRequest<'_>) -> Retry {
+        // The bytes of an object can look like an error.
+        let is_content = self.status == 206
+            || self.headers.contains_key("etag")
+            || request.path.starts_with("/cas/chunks/");
+        if request.method == "GET" && self.is_success() && is_content {
+            return Retry::Never;
+        }
+        let failure = self.failure();
+        failure.as_ref().map_or(Retry::Never, Retry::after)
     }
 
     pub(crate) fn etag(&self) -> Result<String> {
@@ -224,26 +235,15 @@ impl StoreAnswer {
     /// Returns the error in the body, which is JSON or XML.
     #[must_use]
     pub fn refusal(&self) -> TransferError {
-        #[derive(Deserialize)]
-        struct Refusal {
-            #[serde(alias = "Code")]
-            code: String,
-            #[serde(alias = "Message", default)]
-            message: String,
+        let failure = Failure::read(self.status, |name| self.header(name), &self.body);
+        if failure.code.is_empty() {
+            let why = format!("status {}. {}", self.status, failure.message);
+            return TransferError::new("an unexpected response", why.trim_end_matches(['.', ' ']));
         }
-        let refusal = match self.json("/error") {
-            Some(error) => serde_json::from_value(error).ok(),
-            None => quick_xml::de::from_reader(&self.body[..]).ok(),
-        };
-        match refusal {
-            Some(Refusal { code, message }) => TransferError {
-                is_final: LACK_OF_SPACE.contains(&code.as_str())
-                    || ((400..500).contains(&self.status)
-                        && !self.is_temporary()
-                        && !LINE_FAULTS.contains(&code.as_str())),
-                ..TransferError::new(code, message)
-            },
-            None => TransferError::new("an unexpected response", format!("status {}", self.status)),
+        TransferError {
+            is_final: failure.kind == FailureKind::Full
+                || ((400..500).contains(&self.status) && !failure.kind.is_temporary()),
+            ..TransferError::new(failure.code, failure.message)
         }
     }
 
@@ -273,22 +273,19 @@ impl StoreAnswer {
         }
     }
 
-    /// Reads the XML document with this root. The status 200 also comes with late errors and with pages of proxies.
-    pub(crate) fn document<T: DeserializeOwned>(&self, root: &str) -> Result<T> {
-        let mut reader = quick_xml::Reader::from_reader(&self.body[..]);
-        let has_root = loop {
-            match reader.read_event() {
-                Ok(Event::Start(tag) | Event::Empty(tag)) => {
-                    break tag.local_name().as_ref() == root;
-                }
-                Ok(Event::Eof) | Err(_) => break false,
-                Ok(_) => {}
-            }
-        };
-        if !self.is_success() || !has_root {
-            return Err(self.refusal());
+    /// Returns the XML document with this root. The status 200 also comes with late errors and with pages of proxies.
+    pub(crate) fn xml(&self, root: &str) -> Result<&[u8]> {
+        let found = client::complete_root(&self.body);
+        if self.is_success() && found.is_some_and(|name| name.rsplit(':').next() == Some(root)) {
+            Ok(&self.body)
+        } else {
+            Err(self.refusal())
         }
-        quick_xml::de::from_reader(&self.body[..])
+    }
+
+    /// Reads the XML document with this root.
+    pub(crate) fn document<T: DeserializeOwned>(&self, root: &str) -> Result<T> {
+        quick_xml::de::from_reader(self.xml(root)?)
             .map_err(|error| TransferError::new("the answer", error))
     }
 }
@@ -450,18 +447,30 @@ impl<'a> RemoteStore<'a> {
         };
         let mut first_failure = None;
         let mut attempts = 0;
+        let mut quick = QuickRetries::new(self.clock.monotonic());
+        let may_repeat = attempts_max > 1
+            && self.options.attempts_max != Some(1)
+            && !self.options.retry_for.is_zero();
         loop {
             let mut asked = None;
             let mut kind = FaultKind::Interrupted;
             let error = match self.line.exchange(&request) {
-                Ok(answer) if answer.is_temporary() => {
-                    let header = answer.headers.get("retry-after");
-                    asked = header.and_then(|text| retries::asked_pause(text, self.clock.wall()));
-                    answer.refusal()
-                }
                 Ok(answer) => {
-                    *lock(&self.outage) = StoreOutage::default();
-                    return Ok(answer);
+                    let retry = answer.retry_of(&request);
+                    if let Retry::Briefly(pause) = retry
+                        && may_repeat
+                        && let Some(pause) = quick.pause(self.clock.monotonic(), pause)
+                    {
+                        std::thread::sleep(pause);
+                        continue;
+                    }
+                    if retry != Retry::Patiently {
+                        *lock(&self.outage) = StoreOutage::default();
+                        return Ok(answer);
+                    }
+                    let header = answer.header("retry-after");
+                    asked = header.and_then(|text| client::retry_after(text, self.clock.wall()));
+                    answer.refusal()
                 }
                 Err(fault) => {
                     kind = fault.kind;
@@ -474,11 +483,8 @@ impl<'a> RemoteStore<'a> {
             }
             let now = self.clock.monotonic();
             let began = *first_failure.get_or_insert(now);
-            let left = if self
-                .options
-                .attempts_max
-                .is_some_and(|most| attempts >= most)
-            {
+            let most = self.options.attempts_max;
+            let left = if most.is_some_and(|most| attempts >= most) {
                 Duration::ZERO
             } else {
                 self.options.retry_for.saturating_sub(now - began)

@@ -2,6 +2,7 @@
 
 mod fake_store;
 mod history;
+mod responses;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};

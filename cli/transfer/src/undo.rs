@@ -7,13 +7,11 @@ mod folder;
 use cairn_api::objects::VersionRestore;
 use cairn_api::routes;
 use cairn_objects::Timestamp;
+use cairn_s3::client::Marker;
 use serde::Serialize;
 
 use crate::buckets::VersionPage;
-use crate::listing::decoded;
-use crate::{
-    BucketVersioning, ObjectName, RemoteStore, Result, TransferError, TransferRun, escaped,
-};
+use crate::{BucketVersioning, ObjectName, RemoteStore, Result, TransferError, TransferRun};
 
 const NEEDS_CAIRN: &str = "undo needs a server with Cairn 0.4 or later";
 const NO_VERSION_LEFT: &str = "no version of the deleted object is left";
@@ -51,7 +49,7 @@ impl TransferRun<'_> {
         if self.is_dry {
             store.check_is_versioned(&object.bucket)?;
         }
-        let mut page = store.versions_of(object, "&max-keys=2")?;
+        let mut page = store.versions_of(object, "2", &Marker::default())?;
         let (change, latest) = match (page.markers.first(), page.versions.first()) {
             (Some(marker), _) if marker.is_latest => (UndoneChange::Deletion, marker),
             (_, Some(version)) => (UndoneChange::Overwrite, version),
@@ -60,15 +58,15 @@ impl TransferRun<'_> {
                 return Err(store.nothing_to_undo(object, why));
             }
         };
-        let if_latest = Some(latest.version_id.clone());
+        let if_latest = latest.version_id.clone();
         // Each repeated deletion has added a delete marker.
         while page.versions.is_empty()
-            && decoded(&page.next_key_marker) == object.key
-            && let Some(start) = page.next()
+            && let Some(next) = page.next.take().filter(|next| next.key == object.key)
         {
-            page = store.versions_of(object, &start)?;
+            page = store.versions_of(object, "", &next)?;
         }
-        let Some(earlier) = page.versions.into_iter().find(|one| !one.is_latest) else {
+        let earlier = page.versions.into_iter().find(|one| !one.is_latest);
+        let Some(version_id) = earlier.and_then(|one| one.version_id) else {
             let why = match change {
                 UndoneChange::Deletion => NO_VERSION_LEFT,
                 UndoneChange::Overwrite => {
@@ -77,7 +75,7 @@ impl TransferRun<'_> {
             };
             return Err(store.nothing_to_undo(object, why));
         };
-        self.restore_version(object, &earlier.version_id, if_latest)?;
+        self.restore_version(object, &version_id, if_latest)?;
         if object.is_folder() {
             let text =
                 "this is only the folder's own object. The objects in the folder need --recursive";
@@ -86,7 +84,7 @@ impl TransferRun<'_> {
         Ok(Undone {
             object: object.clone(),
             change,
-            version_id: earlier.version_id,
+            version_id,
             deleted: None,
         })
     }
@@ -123,11 +121,16 @@ impl TransferRun<'_> {
 
 impl RemoteStore<'_> {
     /// Lists a page of the versions of exactly this key.
-    fn versions_of(&self, object: &ObjectName, parameters: &str) -> Result<VersionPage> {
-        let query = format!("&prefix={}{parameters}", escaped(&object.key));
-        let mut page = self.versions(&object.bucket, &query)?;
+    fn versions_of(
+        &self,
+        object: &ObjectName,
+        max_keys: &str,
+        from: &Marker,
+    ) -> Result<VersionPage> {
+        let selection = [("max-keys", max_keys), ("prefix", object.key.as_str())];
+        let mut page = self.versions(&object.bucket, &selection, from)?;
         for list in [&mut page.versions, &mut page.markers] {
-            list.retain(|one| decoded(&one.key) == object.key);
+            list.retain(|one| one.key == object.key);
         }
         Ok(page)
     }

@@ -9,14 +9,14 @@ use cairn_api::route::Route;
 use cairn_api::routes;
 use cairn_model::RowVersion;
 use cairn_objects::Timestamp;
+use cairn_s3::client::Marker;
 
 use super::FolderCopy;
 use crate::files::OpenFile;
-use crate::listing::decoded;
-use crate::{RemoteStore, Result, comparison, escaped, workers};
+use crate::{RemoteStore, Result, comparison, workers};
 
 /// The number of the newest versions of a key with which a file is compared.
-const COMPARED_VERSIONS: usize = 20;
+const COMPARED_VERSIONS: &str = "20";
 const MISSING: &str = "versions from that time have expired or were deleted";
 const TRIMMED: &str =
     "the change log does not show whether all versions from that time still exist";
@@ -63,18 +63,15 @@ impl FolderCopy<'_> {
     /// Whether the key of a file is known to have a version with its content.
     fn is_stored(&self, store: &RemoteStore<'_>, name: &str) -> bool {
         let (object, path) = (self.prefix.joined(name), self.root.join(name));
-        let query = format!(
-            "&max-keys={COMPARED_VERSIONS}&prefix={}",
-            escaped(&object.key)
-        );
-        let (Ok(file), Ok(page)) = (OpenFile::new(&path), store.versions(&object.bucket, &query))
-        else {
+        let selection = [("max-keys", COMPARED_VERSIONS), ("prefix", &object.key)];
+        let page = store.versions(&object.bucket, &selection, &Marker::default());
+        let (Ok(file), Ok(page)) = (OpenFile::new(&path), page) else {
             return false;
         };
         page.versions.iter().any(|version| {
-            decoded(&version.key) == object.key
+            version.key == object.key
                 && version.size == file.size()
-                && comparison::has_etag(&file, version.etag.trim_matches('"')).unwrap_or(false)
+                && comparison::has_etag(&file, &version.etag).unwrap_or(false)
         })
     }
 

@@ -35,7 +35,7 @@ fn refusal(status: u16, code: &str) -> StoreAnswer {
 }
 
 fn listing(objects: &BTreeMap<String, String>, query: &str) -> StoreAnswer {
-    let (_, prefix) = query.split_once("prefix=").unwrap();
+    let (_, prefix) = query.split_once("prefix=").unwrap_or_default();
     let prefix = percent_decode_str(prefix).decode_utf8().unwrap();
     let entry =
         |key| format!("<Contents><Key>{key}</Key><Size>1</Size><ETag/><LastModified/></Contents>");

@@ -7,10 +7,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_digest::{Md5, Sha256};
 use cairn_world::lock;
+use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::listing::decoded;
 use crate::{HeaderList, LineFault, StoreAnswer, StoreLine, StoreRequest, escaped};
 
 pub(super) const BUCKET: &str = "bucket";
@@ -58,6 +58,10 @@ pub(super) fn refusal(status: u16, code: &str) -> StoreAnswer {
 
 pub(super) fn etag(content: &[u8]) -> String {
     hex::encode(Md5::of(content))
+}
+
+fn decoded(text: &str) -> String {
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// Splits the target of a request into its path and its parameters.
@@ -128,12 +132,13 @@ impl FakeBucket {
 
     fn list(&self, query: &HeaderList) -> StoreAnswer {
         let after = query.get("continuation-token");
+        let prefix = query.get("prefix").map_or("", String::as_str);
         let mut rest = self
             .objects
             .iter()
-            .filter(|(key, _)| key.starts_with(&query["prefix"]) && Some(*key) > after);
+            .filter(|(key, _)| key.starts_with(prefix) && Some(*key) > after);
         let page: Vec<_> = rest.by_ref().take(PAGE_KEYS).collect();
-        let mut document = String::from("<ListBucketResult>");
+        let mut document = String::from("<ListBucketResult><EncodingType>url</EncodingType>");
         for (key, content) in &page {
             if Some(*key) == self.unlistable.as_ref() {
                 return refusal(500, "InternalError");
