@@ -213,10 +213,9 @@ async fn arns_to_test<'n>(
     notification: &'n Notification,
     bucket: &str,
 ) -> Result<Vec<&'n str>, S3Error> {
-    let arns = notification.rules().map(NotificationRule::target);
-    let (of_minio, mut tested): (Vec<_>, Vec<_>) =
-        arns.partition(|arn| arn.starts_with("arn:minio:"));
-    if !of_minio.is_empty()
+    let others = notification.rules().filter(|rule| !rule.has_minio_arn());
+    let mut tested: Vec<_> = others.map(NotificationRule::target).collect();
+    if notification.rules().any(NotificationRule::has_minio_arn)
         && let Some(settings) = service
             .settings_of(&BucketName::parse_readable(bucket)?)
             .await?

@@ -340,9 +340,8 @@ impl Notification {
             .chain(&self.topics)
     }
 
-    /// Returns the rules for whose targets `find` returns an ARN, with this one.
-    #[must_use]
-    pub fn with_targets(mut self, find: impl Fn(&str) -> Option<String>) -> Self {
+    /// Returns the rules for whose targets `find` returns an ARN, with this one. Fails for events that this ARN does not allow.
+    pub fn with_targets(mut self, find: impl Fn(&str) -> Option<String>) -> Result<Self, S3Error> {
         for rules in [&mut self.functions, &mut self.queues, &mut self.topics] {
             rules.retain_mut(|rule| {
                 let targets = [&mut rule.function, &mut rule.queue, &mut rule.topic];
@@ -357,7 +356,8 @@ impl Notification {
                 true
             });
         }
-        self
+        self.rules().try_for_each(check_events)?;
+        Ok(self)
     }
 
     /// Returns the rule that selects an event of an object.
@@ -428,6 +428,11 @@ impl<'r> Selected<'r> {
 }
 
 impl NotificationRule {
+    /// Returns whether the rule names its target with MinIO's form of the ARN.
+    pub fn has_minio_arn(&self) -> bool {
+        self.target().starts_with("arn:minio:")
+    }
+
     /// Returns the ID, which messages contain.
     #[must_use]
     pub fn id(&self) -> &str {
@@ -480,10 +485,7 @@ fn check(rule: &mut NotificationRule, element: &str) -> Result<(), S3Error> {
     if rule.target().len() > TARGET_ARN_LEN_MAX {
         return invalid("The ARN is not well formed");
     }
-    rule.events
-        .names
-        .iter()
-        .try_for_each(|name| check_event(name))?;
+    check_events(rule)?;
     if let Some(id) = &mut rule.id {
         *id = id.trim().to_owned();
         if id.chars().count() > NOTIFICATION_ID_LEN_MAX || id.chars().any(char::is_control) {
@@ -494,6 +496,15 @@ fn check(rule: &mut NotificationRule, element: &str) -> Result<(), S3Error> {
     }
     rule.id.take_if(|id| id.is_empty());
     rule.filter.as_mut().map_or(Ok(()), check_filter)
+}
+
+/// `mc event add` also asks for reads by default. Reads cause no events, so its rule needs another event.
+fn check_events(rule: &NotificationRule) -> Result<(), S3Error> {
+    let tolerates_reads = rule.has_minio_arn() && rule.events.selected != 0;
+    let names = rule.events.names.iter();
+    names
+        .filter(|name| !(tolerates_reads && *name == "s3:ObjectAccessed:*"))
+        .try_for_each(|name| check_event(name))
 }
 
 fn check_event(name: &str) -> Result<(), S3Error> {

@@ -192,7 +192,22 @@ fn filters_keep_their_names_and_earlier_releases_understand_them() {
     }
 }
 
-/// The command `mc event add` asks for this event by default.
+#[test]
+fn only_the_default_rule_of_mc_can_ask_for_reads() {
+    let (reads, created) = ("s3:ObjectAccessed:*", "s3:ObjectCreated:*");
+    let of_mc = |events: &[&str]| {
+        let mut rule = queue(events, "", "");
+        rule["Queue"] = "arn:minio:sqs::a:webhook".into();
+        queues(&[rule])
+    };
+    let accepted = of_mc(&[created, reads]).unwrap();
+    assert!(accepted.rule_for(ObjectEvent::Put, "a").is_some());
+    assert!(of_mc(&[reads]).is_err());
+    // An import names the reads as an omission.
+    let imported = accepted.with_targets(|_| Some("arn:cairn:sqs::a:webhook".to_owned()));
+    assert!(imported.unwrap_err().message().contains(reads));
+}
+
 #[test]
 fn an_event_that_is_not_supported_is_named() {
     let refused = queues(&[queue(&["s3:ObjectAccessed:*"], "", "")]).unwrap_err();
