@@ -57,8 +57,10 @@ fn normalise_value(value: &str) -> Option<String> {
             None => normal.push_str(part),
         }
     }
+    // The name of a bucket or a key can contain the same text.
     if let Some((start, issuer)) = normal.split_once(BEFORE_ADDRESS)
         && !start.contains('/')
+        && !start.contains(":s3:")
     {
         normal = [start, BEFORE_ADDRESS, address_of(issuer)].concat();
     }
