@@ -17,4 +17,5 @@ mod outages;
 pub(crate) mod pair;
 pub(crate) mod relay;
 mod rules;
+mod session_tokens;
 mod verify;

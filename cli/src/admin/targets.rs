@@ -2,6 +2,7 @@
 
 use cairn_api::replication::{KeyMark, MarkedKeys, NewReplicationTarget, ReplicationTarget};
 use cairn_api::routes;
+use cairn_host::text;
 use serde_json::json;
 
 use super::Client;
@@ -59,6 +60,7 @@ fn add(client: &Client, args: &NewTargetArgs) -> Result<ReplicationTarget, Fatal
         url: args.url.clone(),
         access_key: key("CAIRN_TARGET_ACCESS_KEY")?,
         secret_key: key("CAIRN_TARGET_SECRET_KEY")?,
+        session_token: text::setting("CAIRN_TARGET_SESSION_TOKEN")?,
         region: Some(args.region.clone()),
         thumbprints: args.thumbprints.clone(),
         bandwidth: args.bandwidth,

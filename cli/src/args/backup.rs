@@ -105,6 +105,13 @@ impl BucketArgs {
         Ok((target, secret_key))
     }
 
+    /// Returns the session token, if the keys for a bucket are temporary.
+    pub(crate) fn session_token() -> Result<Option<Secret>, Fatal> {
+        let token = text::setting("CAIRN_TARGET_SESSION_TOKEN")?;
+        let token = token.filter(|token| !token.is_empty());
+        Ok(token.as_deref().map(Secret::new))
+    }
+
     /// Prepares this process to read the target itself.
     pub(crate) fn connection(
         &self,
@@ -115,6 +122,7 @@ impl BucketArgs {
         Ok(Connection {
             target,
             secret_key,
+            session_token: Self::session_token()?,
             master_key,
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),

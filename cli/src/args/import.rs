@@ -11,7 +11,8 @@ use super::{AccountArgs, WaitArgs};
 #[derive(Debug, Parser)]
 pub(crate) struct ImportArgs {
     /// URL of the source store, for example https://minio.example:9000. The server connects to it with the credentials
-    /// in `CAIRN_SOURCE_ACCESS_KEY` and `CAIRN_SOURCE_SECRET_KEY`. `minio-volume` names the volume of a server that
+    /// in `CAIRN_SOURCE_ACCESS_KEY`, `CAIRN_SOURCE_SECRET_KEY` and optionally `CAIRN_SOURCE_SESSION_TOKEN`.
+    /// `minio-volume` names the volume of a server that
     /// runs with --from-minio
     #[arg(long, value_name = "URL")]
     pub(crate) from: String,

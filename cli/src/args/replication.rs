@@ -8,7 +8,7 @@ use super::{SizeArgs, WaitArgs};
 #[derive(Debug, Subcommand)]
 pub(crate) enum TargetCommand {
     /// Add a replication target, or replace the settings of an existing target. The credentials come from
-    /// `CAIRN_TARGET_ACCESS_KEY` and `CAIRN_TARGET_SECRET_KEY`
+    /// `CAIRN_TARGET_ACCESS_KEY`, `CAIRN_TARGET_SECRET_KEY` and optionally `CAIRN_TARGET_SESSION_TOKEN`
     Add(NewTargetArgs),
     /// List the replication targets
     List(SizeArgs),

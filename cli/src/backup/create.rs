@@ -124,7 +124,8 @@ pub(super) fn name_of(target: &str) -> Result<String, Fatal> {
 pub(super) fn is_described(bucket: &BucketArgs) -> Result<bool, Fatal> {
     Ok(bucket.are_given()
         || text::setting("CAIRN_TARGET_ACCESS_KEY")?.is_some()
-        || text::setting("CAIRN_TARGET_SECRET_KEY")?.is_some())
+        || text::setting("CAIRN_TARGET_SECRET_KEY")?.is_some()
+        || BucketArgs::session_token()?.is_some())
 }
 
 /// Describes a target for a request. Without credentials, a bucket that the store knows is named instead.
@@ -142,6 +143,9 @@ pub(super) fn describe(
     let fields = description.get_mut("bucket").and_then(Value::as_object_mut);
     if let (Some(fields), Some(secret)) = (fields, secret) {
         fields.insert("secret_key".to_owned(), secret.as_str().into());
+        if let Some(token) = BucketArgs::session_token()? {
+            fields.insert("session_token".to_owned(), token.as_str().into());
+        }
     }
     Ok(TargetChoice::Described(description))
 }

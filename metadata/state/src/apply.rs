@@ -368,7 +368,7 @@ fn carry_out(
         Command::PutReader(command) => changes::put_reader(txn, context, command),
         Command::SubmitJob(command) => jobs::submit(txn, context, command),
         Command::StepJob(command) => jobs::step(txn, context, command),
-        Command::SteerJob(command) => jobs::steer(txn, context, &command),
+        Command::SteerJob(command) => jobs::steer(txn, context, command),
         Command::PutAnnotation(command) => annotations::put(txn, context, command),
         Command::DeleteAnnotation(command) => annotations::delete(txn, context, &command),
         Command::ApplyLifecycle(command) => lifecycle::apply(txn, context, &command),

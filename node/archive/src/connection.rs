@@ -20,6 +20,8 @@ pub struct Connection {
     pub target: Target,
     /// The secret key for a bucket.
     pub secret_key: Option<Secret>,
+    /// The session token, if the keys for the bucket are temporary.
+    pub session_token: Option<Secret>,
     /// The master key of the store.
     pub master_key: MasterKey,
     /// The clock for signatures, timeouts and the rate limit.
@@ -36,8 +38,8 @@ impl Connection {
                 Ok(Arc::new(Directory::new(path, Arc::clone(&self.entropy))))
             }
             (Target::Bucket(bucket), Some(secret)) => {
-                let clock = Arc::clone(&self.clock);
-                Ok(Arc::new(Bucket::new(bucket, secret, clock)?))
+                let (token, clock) = (self.session_token.as_ref(), Arc::clone(&self.clock));
+                Ok(Arc::new(Bucket::new(bucket, secret, token, clock)?))
             }
             (Target::Bucket(_), None) => Err(refusal("a bucket needs a secret key")),
         }

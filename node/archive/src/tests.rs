@@ -184,6 +184,7 @@ fn connection(target: Target) -> Connection {
     Connection {
         target,
         secret_key: None,
+        session_token: None,
         master_key: MasterKey::from_bytes(&[7; 32]).unwrap(),
         clock: Arc::new(SimClock::new()),
         entropy: Arc::new(SimEntropy::new(1)),

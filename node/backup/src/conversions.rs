@@ -41,6 +41,17 @@ pub(crate) async fn backups_in(archive: &Archive) -> Result<Vec<BackupName>, Bac
     Ok(ids.into_iter().map(name_of).collect())
 }
 
+/// Returns the arguments that describe a target. A command with credentials replaces the stored description.
+fn arguments_of(target: &Target) -> String {
+    let mut words = vec![shell_word(&target.to_string())];
+    if let Target::Bucket(bucket) = target {
+        words.push(format!("--region {}", shell_word(&bucket.region)));
+        let thumbprints = bucket.thumbprints.iter();
+        words.extend(thumbprints.map(|one| format!("--thumbprint {}", shell_word(one))));
+    }
+    words.join(" ")
+}
+
 pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
     let text = error.to_string();
     let is_directory = matches!(target, Target::Directory(_));
@@ -56,6 +67,11 @@ pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
             BackupError::Refused(format!("{text}. {DIRECTORY_ADVICE}"))
         }
         ErrorKind::Unavailable | ErrorKind::Changed => BackupError::Passing(text),
+        ErrorKind::Expired => BackupError::Expired(format!(
+            "{text}. Set new credentials in CAIRN_TARGET_ACCESS_KEY, CAIRN_TARGET_SECRET_KEY and CAIRN_TARGET_SESSION_TOKEN, and \
+             repeat the command. `cairn backup create {}` stores them, and sends only the data that the target lacks",
+            arguments_of(target)
+        )),
         ErrorKind::Damaged => BackupError::Damaged(text),
         ErrorKind::Invalid => BackupError::Invalid(text),
         ErrorKind::WrongKey

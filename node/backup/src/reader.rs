@@ -29,6 +29,11 @@ fn failure(error: ArchiveError) -> S3Error {
     let code = match error.kind() {
         ErrorKind::Damaged => Code::DataLost,
         ErrorKind::Unavailable => Code::ServiceUnavailable,
+        // A recovery keeps the credentials of its submission, so waiting would not help.
+        ErrorKind::Expired => {
+            let why = format!("{error}. Repeat the command with new credentials");
+            return S3Error::because(Code::OperationAborted, why);
+        }
         _ => Code::OperationAborted,
     };
     S3Error::because(code, error.to_string())

@@ -14,8 +14,9 @@ use cairn_backup_jobs::{
     Run, TargetAccess,
 };
 use cairn_boxed::boxed;
+use cairn_identity::ForeignKeys;
 use cairn_model::ChunkId;
-use cairn_objects::{SecretKey, Timestamp};
+use cairn_objects::Timestamp;
 use cairn_service::Service;
 use cairn_world::lock;
 use serde::Deserialize as _;
@@ -58,10 +59,11 @@ pub(crate) async fn connection(
     service: &Service,
     access: &TargetAccess,
 ) -> Result<Connection, BackupError> {
-    let secret_key = access.secret_key.as_ref();
+    let keys = access.keys.as_ref();
     Ok(Connection {
         target: read_target(&access.location)?,
-        secret_key: secret_key.map(|key| Secret::new(&String::from_utf8_lossy(key.as_bytes()))),
+        secret_key: keys.map(ForeignKeys::secret_key).map(Secret::new),
+        session_token: keys.and_then(ForeignKeys::session_token).map(Secret::new),
         master_key: service.identities.read_master_key().await?,
         clock: Arc::clone(&service.clock),
         entropy: Arc::clone(&service.entropy),
@@ -122,20 +124,22 @@ impl StoreArchiver {
 
 #[boxed]
 impl Archiver for StoreArchiver {
-    fn parse(&self, mut description: Value) -> Result<TargetAccess, BackupError> {
-        let bucket = description.get_mut("bucket").and_then(Value::as_object_mut);
-        let secret_key = bucket.and_then(|bucket| bucket.remove("secret_key"));
-        let secret_key = secret_key.as_ref().and_then(Value::as_str);
+    fn parse(&self, description: Value) -> Result<TargetAccess, BackupError> {
+        let field = |pointer| description.pointer(pointer).and_then(Value::as_str);
+        let (secret_key, token) = (field("/bucket/secret_key"), field("/bucket/session_token"));
         let target = read_target(&description)?;
         if matches!(target, Target::Bucket(_)) && secret_key.is_none_or(str::is_empty) {
             let why = "target: a bucket needs a secret_key";
             return Err(BackupError::Invalid(why.to_owned()));
         }
+        let keys = secret_key.map(|secret_key| ForeignKeys::new(secret_key, token));
         let location = serde_json::to_value(&target);
         Ok(TargetAccess {
             name: target.to_string(),
             location: location.map_err(|error| BackupError::Invalid(error.to_string()))?,
-            secret_key: secret_key.map(SecretKey::new),
+            keys: keys
+                .transpose()
+                .map_err(|error| BackupError::Invalid(error.message().to_owned()))?,
         })
     }
 
@@ -351,10 +355,13 @@ mod tests {
         let archiver = StoreArchiver::new(&[], Vec::new());
         assert!(archiver.parse(description.clone()).is_err());
         description["bucket"]["secret_key"] = json!("very-secret");
+        description["bucket"]["session_token"] = json!("very-secret-token");
         let access = archiver.parse(description).unwrap();
         assert_eq!(access.name, "https://s3.example/far/a");
         assert!(!format!("{access:?}").contains("very-secret"));
-        assert_eq!(access.secret_key.unwrap().as_bytes(), b"very-secret");
+        let keys = access.keys.unwrap();
+        assert_eq!(keys.secret_key(), "very-secret");
+        assert_eq!(keys.session_token(), Some("very-secret-token"));
         assert!(archiver.parse(json!({ "directory": "relative" })).is_err());
     }
 

@@ -303,8 +303,8 @@ pub enum TargetChoice {
     /// The name of a target that the store knows.
     Known(String),
     /// Either `{"directory": PATH}` with an absolute path on the server, or `{"bucket": {...}}` with `endpoint`, `bucket`,
-    /// `prefix`, `region`, `thumbprints`, `access_key` and `secret_key`. It replaces the stored description. The secret key
-    /// is stored encrypted, and never shown.
+    /// `prefix`, `region`, `thumbprints`, `access_key`, `secret_key` and optionally `session_token`. It replaces the stored
+    /// description. The secrets are stored encrypted, and never shown.
     #[schema(value_type = Object)]
     Described(Value),
 }

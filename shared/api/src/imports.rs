@@ -21,6 +21,9 @@ pub struct OtherStore {
     pub access_key: String,
     /// The secret key.
     pub secret_key: String,
+    /// The session token of temporary credentials. An empty token means "not set".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_token: Option<String>,
 }
 
 /// Returns the region of a store for which none is named.

@@ -12,7 +12,8 @@ use crate::states::JobState;
 pub struct NewJob {
     /// `copy`, `move`, `delete`, `tag`, `restore` or `verify`, and the other kinds that the manual lists.
     pub kind: String,
-    /// The name. Without one, the job gets a unique name.
+    /// The name. Without one, the job gets a unique name. With the name of an unfinished import or comparison of the same
+    /// objects, the request only gives that job new keys for its source.
     pub name: Option<String>,
     /// What the job is to do. The form depends on the kind.
     #[schema(value_type = Object)]

@@ -183,6 +183,9 @@ pub struct NewReplicationTarget {
     pub access_key: String,
     /// The secret key.
     pub secret_key: String,
+    /// The session token of temporary credentials. An empty token means "not set".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_token: Option<String>,
     /// The region for which requests are signed, `us-east-1` by default.
     pub region: Option<String>,
     /// The SHA-1 fingerprints of certificates that are trusted besides those of public authorities.

@@ -35,8 +35,10 @@ pub fn needs_value(name: &str) -> bool {
         "TLS",
         "TOKEN",
     ];
-    // Those of AWS are shared with its SDKs, for which an empty one is not set.
-    !name.starts_with("AWS_") && name.split('_').any(|word| WORDS.contains(&word))
+    // Those of AWS are shared with its SDKs, for which an empty one is not set. Permanent keys have no session token.
+    !name.starts_with("AWS_")
+        && !name.ends_with("_SESSION_TOKEN")
+        && name.split('_').any(|word| WORDS.contains(&word))
 }
 
 /// Whether the value of a variable has nothing but white space and a pair of quotes.

@@ -371,6 +371,8 @@ pub const CHANGES_KEPT_FOR_READERS: u64 = 4;
 pub const READER_NAME_LEN_MAX: usize = 128;
 /// Maximum length of what is stored about a reader of the change log.
 pub const READER_LEN_MAX: usize = 4 << 10;
+/// The same with a session token and its separator in hexadecimal, from feature level 28 on.
+pub const READER_WITH_TOKEN_LEN_MAX: usize = READER_LEN_MAX + 2 * (1 + SESSION_TOKEN_LEN_MAX);
 /// Rows of readers in one answer.
 pub const READERS_PER_ANSWER: usize = 128;
 /// Buckets that have or had receipts.
@@ -683,6 +685,8 @@ pub const KEY_HISTORY_MAX: usize = 32;
 pub const SECRET_KEY_LEN_MIN: usize = 8;
 /// Maximum length of a secret key.
 pub const SECRET_KEY_LEN_MAX: usize = 1_024;
+/// Maximum length of a session token for another store.
+pub const SESSION_TOKEN_LEN_MAX: usize = 8 << 10;
 /// Bytes that the encryption adds to a secret key.
 pub const SEALED_SECRET_OVERHEAD: usize = 29;
 /// Length of the check value of the master key.

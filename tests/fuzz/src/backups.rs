@@ -49,6 +49,7 @@ fn connection(folder: &Path) -> Connection {
     Connection {
         target: Target::Directory(folder.to_owned()),
         secret_key: None,
+        session_token: None,
         master_key: MasterKey::from_bytes(&MASTER_KEY).expect("a key"),
         clock: Arc::new(SimClock::new()),
         entropy: Arc::new(SimEntropy::new(1)),

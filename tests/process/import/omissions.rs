@@ -88,7 +88,7 @@ fn a_conflict_fails_the_import_until_it_is_accepted() {
 }
 
 #[test]
-fn a_paused_import_says_that_it_keeps_its_keys() {
+fn a_repeated_command_gives_its_keys_to_a_paused_import() {
     let store = FolderStore::start([("key".to_owned(), vec![b"text".to_vec()])].into(), "");
     let site = site();
     let server = site.start();
@@ -96,7 +96,10 @@ fn a_paused_import_says_that_it_keeps_its_keys() {
     let job = submitted(&must_run(&mut import()));
     must_run(&mut server.admin(&["job", "pause", &job]));
     let said = must_run_and_say(&mut import());
-    assert!(said.contains("keeps the source keys"), "{said}");
+    assert!(
+        said.contains(&job) && !said.contains("earlier keys"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -51,6 +51,7 @@ pub use caller::{
 };
 pub use display_names::DisplayNames;
 pub use rates::RateLimits;
+pub use users::ForeignKeys;
 pub use users::TransientKeys;
 pub use users::User;
 

@@ -1,6 +1,7 @@
 //! Looks users up by access key, and changes them.
 
 mod change;
+mod foreign_keys;
 mod key_history;
 mod key_use;
 mod secrets;
@@ -22,6 +23,7 @@ use crate::caller::Identity;
 use crate::rates::RateLimits;
 
 pub use change::{ROOT, ROOT_KEY_SOURCE, UserError};
+pub use foreign_keys::ForeignKeys;
 pub use key_history::KeyHistory;
 pub(crate) use key_use::KeyUses;
 pub(crate) use secrets::KnownKey;

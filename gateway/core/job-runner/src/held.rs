@@ -381,6 +381,7 @@ impl Held<'_> {
         let command = Command::SteerJob(wire::SteerJob {
             name: self.name.clone(),
             state: JobState::Paused.into(),
+            page: None,
         });
         // The job is paused before its row says so, because a job with this mark that is not paused counts as resumed.
         if let Err(refused) = self.lease.session().propose(command).await {

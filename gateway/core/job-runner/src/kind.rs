@@ -85,6 +85,20 @@ pub trait Kind: Debug + Send + Sync {
         Err(S3Error::not_implemented("A second permanent job"))
     }
 
+    /// Returns new data of at most one page for an unfinished job, if a submission under its name asks for the same work
+    /// with other credentials. `stored` is the specification of that job.
+    ///
+    /// # Errors
+    /// As [`Kind::prepare`].
+    async fn renew(
+        &self,
+        _service: &Service,
+        _stored: &Value,
+        _submission: &Submission<'_>,
+    ) -> Result<Option<Bytes>, S3Error> {
+        Ok(None)
+    }
+
     /// Returns whether the job waits while the store has not followed a jump of the clock. A job may go on only if none
     /// of its commands takes the store's time to that clock.
     fn waits_for_clock(&self) -> bool {

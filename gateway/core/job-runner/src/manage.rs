@@ -140,7 +140,7 @@ fn is_visible(origin: &Origin, submitter: Option<&Submitter>) -> bool {
 }
 
 impl Jobs {
-    /// Submits a job. Returns its description.
+    /// Submits a job, or [renews](Kind::renew) the job with its name. Returns its description.
     ///
     /// # Errors
     /// `Invalid`, `NameTaken`, `TooMany`; `AccessDenied` without `s3:CreateJob`, and those of [`Kind::prepare`].
@@ -157,6 +157,7 @@ impl Jobs {
             let message = "the share of a job is a percentage from 1 to 100".to_owned();
             return Err(JobError::Invalid(message));
         }
+        let is_named = new.name.is_some();
         let name = new.name.unwrap_or_else(|| self.name_for(&new.kind));
         check_name(&name)?;
         if system::is_system(&name) || self.kind(&name).is_some() {
@@ -165,6 +166,14 @@ impl Jobs {
         }
         self.check_submitter(origin, known.kind.as_ref(), &name)
             .await?;
+        let submission = Submission {
+            origin,
+            specification: &new.specification,
+            is_dry_run: false,
+        };
+        if is_named && let Some(job) = self.renew(known.kind.as_ref(), &name, &submission).await? {
+            return Ok(job);
+        }
         let report = new
             .report
             .map(|ReportDestination { bucket, prefix }| Destination { bucket, prefix });
@@ -174,11 +183,6 @@ impl Jobs {
         if let Some(report) = &report {
             report::authorize(&self.service, origin, report, "report").await?;
         }
-        let submission = Submission {
-            origin,
-            specification: &new.specification,
-            is_dry_run: false,
-        };
         let prepared = known.kind.prepare(&self.service, &submission).await?;
         let submission = Submission {
             specification: &prepared.specification,
@@ -199,6 +203,37 @@ impl Jobs {
             warning,
             ..self.info(job, order).await?
         })
+    }
+
+    /// Replaces the data of the job `name`, which keeps its state and progress. Returns `None` if the submission is no renewal.
+    async fn renew(
+        &self,
+        kind: &dyn Kind,
+        name: &str,
+        submission: &Submission<'_>,
+    ) -> Result<Option<Job>, JobError> {
+        let is_open = |job: &wire::Job| job.kind == kind.name() && rows::is_open(job);
+        let Some(job) = rows::one(&self.service, name).await?.filter(is_open) else {
+            return Ok(None);
+        };
+        let order: Order = progress::read(&job.specification)?;
+        if !self.oversees(submission.origin, STEER.of_operator)
+            && !is_visible(submission.origin, order.submitter.as_ref())
+        {
+            return Ok(None);
+        }
+        let renewed = kind.renew(&self.service, &order.specification, submission);
+        let Some(data) = renewed.await? else {
+            return Ok(None);
+        };
+        note_targets(name, kind.name(), &order.specification);
+        let command = Command::SteerJob(wire::SteerJob {
+            name: name.to_owned(),
+            page: pages::cut(pages::DATA, &data).next(),
+            ..wire::SteerJob::default()
+        });
+        self.service.enter().await?.propose(command).await?;
+        Ok(Some(self.info(job, order).await?))
     }
 
     /// Returns why the submitter could not do the next step of a job.
@@ -546,6 +581,7 @@ impl Jobs {
         let command = Command::SteerJob(wire::SteerJob {
             name: name.to_owned(),
             state: state.into(),
+            page: None,
         });
         self.service.enter().await?.propose(command).await?;
         Ok(())

@@ -108,7 +108,7 @@ pub async fn done_of_kind_since(
     .await
 }
 
-fn is_open(job: &wire::Job) -> bool {
+pub(super) fn is_open(job: &wire::Job) -> bool {
     matches!(job.state(), wire::JobState::Active | wire::JobState::Paused)
 }
 

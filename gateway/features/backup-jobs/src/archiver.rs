@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_api::backups::{Pruned, WrittenBackup};
 use cairn_boxed::boxed;
+use cairn_identity::ForeignKeys;
 use cairn_model::ChunkId;
-use cairn_objects::SecretKey;
 use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -119,10 +119,10 @@ pub enum Opening {
 pub struct TargetAccess {
     /// The directory or URL by which operators know the target. It contains no credentials.
     pub name: String,
-    /// The description of the target, without the secret key.
+    /// The description of the target, without its secrets.
     pub location: Value,
-    /// The secret key for a bucket.
-    pub secret_key: Option<SecretKey>,
+    /// The secrets for a bucket.
+    pub keys: Option<ForeignKeys>,
 }
 
 /// Identifies a backup in its target.

@@ -28,6 +28,9 @@ pub enum BackupError {
     /// The target has no free space, or refuses uploads although it can be read.
     #[error("{0}")]
     Full(String),
+    /// The temporary credentials for the target have expired.
+    #[error("{0}")]
+    Expired(String),
     /// Another attempt may succeed.
     #[error("{0}")]
     Passing(String),
@@ -49,6 +52,7 @@ impl BackupError {
             | Self::Refused(_)
             | Self::KeyNotCopied(_)
             | Self::Full(_)
+            | Self::Expired(_)
             | Self::Damaged(_) => false,
             Self::Passing(_) | Self::Outdated => true,
             Self::Store(error) => error.status() >= 500 && error.status() != 501,

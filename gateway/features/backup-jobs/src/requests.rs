@@ -70,8 +70,9 @@ fn check_rate(rate: Option<u64>) -> Result<(), BackupError> {
 
 fn check_length(access: &TargetAccess) -> Result<(), BackupError> {
     // Encryption adds less than 32 bytes, and each byte is stored as two digits.
-    let secret = access.secret_key.as_ref();
-    let secret = secret.map_or(0, |secret| 2 * (secret.as_bytes().len() + 32));
+    // A session token has room of its own.
+    let keys = access.keys.as_ref();
+    let secret = keys.map_or(0, |keys| 2 * (keys.secret_key().len() + 32));
     let length = json!([access.name, access.location]).to_string().len() + secret;
     if access.name.len() > tuning::NAME_LEN_MAX || length > tuning::ACCESS_LEN_MAX {
         let why = "the name or the credentials of the target are too long";
@@ -257,13 +258,7 @@ impl Backups {
             .await?
             .access(service)
             .await?;
-        let secret = |access: &TargetAccess| {
-            access
-                .secret_key
-                .as_ref()
-                .map(|key| key.as_bytes().to_vec())
-        };
-        if stored.location != access.location || secret(&stored) != secret(&access) {
+        if stored.location != access.location || stored.keys != access.keys {
             self.register(access, options).await
         } else {
             // The target is not contacted, because its disk may be in a drawer.
@@ -378,18 +373,15 @@ impl Backups {
         access: TargetAccess,
         options: TargetOptions,
     ) -> Result<(), BackupError> {
+        let identities = &self.service.identities;
+        let sealed_secret = match &access.keys {
+            Some(keys) => hex::encode(identities.seal_foreign(&access.name, keys).await?),
+            None => String::new(),
+        };
         let silent = BackupError::Passing(format!("{} does not respond", access.name));
         let found = tokio::select! {
             found = self.find(access, options) => found?,
             () = self.service.clock.sleep(tuning::OPEN_WITHIN) => return Err(silent),
-        };
-        let sealed_secret = match &found.access.secret_key {
-            Some(secret) => {
-                let secret = String::from_utf8_lossy(secret.as_bytes());
-                let identities = &self.service.identities;
-                hex::encode(identities.seal_foreign(&found.access.name, &secret).await?)
-            }
-            None => String::new(),
         };
         for _ in 0..tuning::WRITE_ATTEMPTS {
             if self.remember(&found, &sealed_secret).await? {
@@ -457,10 +449,12 @@ impl Backups {
         if !is_used {
             target.added_ms = service.clock.wall();
         }
+        let keys = found.access.keys.as_ref();
         target = Target {
             name: name.clone(),
             location: found.access.location.clone(),
             sealed_secret: sealed_secret.to_owned(),
+            has_token: keys.is_some_and(|keys| keys.session_token().is_some()),
             id: found.id.clone(),
             is_forgotten: false,
             unusable: None,

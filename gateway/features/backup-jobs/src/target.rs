@@ -26,6 +26,9 @@ pub(crate) struct Target {
     pub(crate) location: Value,
     /// The secret key in hexadecimal, encrypted like that of a replication target. Empty for a directory.
     pub(crate) sealed_secret: String,
+    /// Whether `sealed_secret` includes a session token, for which the row may be longer.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_token: bool,
     /// The ID that was found in the target. A directory with another ID or none is not this target.
     pub(crate) id: String,
     pub(crate) added_ms: u64,
@@ -191,11 +194,11 @@ fn limit_ranges(ranges: &mut Vec<(u64, u64)>, count: usize) {
 }
 
 impl Target {
-    /// Decrypts the secret key.
+    /// Decrypts the secrets.
     pub(crate) async fn access(&self, service: &Service) -> Result<TargetAccess, S3Error> {
         let sealed = hex::decode(&self.sealed_secret);
         let sealed = sealed.map_err(|_| S3Error::new(Code::InternalError))?;
-        let secret_key = if sealed.is_empty() {
+        let keys = if sealed.is_empty() {
             None
         } else {
             let opened = service.identities.open_foreign(&self.name, sealed.into());
@@ -204,7 +207,7 @@ impl Target {
         Ok(TargetAccess {
             name: self.name.clone(),
             location: self.location.clone(),
-            secret_key,
+            keys,
         })
     }
 
@@ -323,7 +326,12 @@ impl Target {
 
     /// Shortens the longest messages until the document can be stored.
     pub(crate) fn fit_into_row(&mut self) {
-        while serde_json::to_vec(self).is_ok_and(|json| json.len() > limits::READER_LEN_MAX) {
+        let room = if self.has_token {
+            limits::READER_WITH_TOKEN_LEN_MAX
+        } else {
+            limits::READER_LEN_MAX
+        };
+        while serde_json::to_vec(self).is_ok_and(|json| json.len() > room) {
             let failures = self.failure.iter_mut().chain(&mut self.maintenance_failure);
             let messages = failures.map(|failure| &mut failure.message);
             let messages = messages.chain(&mut self.unusable).chain(&mut self.warning);

@@ -236,7 +236,7 @@ impl Recovery {
             return Err(BackupError::Invalid("the job has no target".to_owned()));
         };
         let sealed = work.data(0).await?;
-        let secret_key = if sealed.is_empty() {
+        let keys = if sealed.is_empty() {
             None
         } else {
             Some(work.service.identities.open_foreign(&name, sealed).await?)
@@ -244,7 +244,7 @@ impl Recovery {
         let access = TargetAccess {
             name,
             location: specification.location.clone(),
-            secret_key,
+            keys,
         };
         self.backups
             .contents(&access, specification.backup.as_deref())
@@ -412,13 +412,8 @@ impl Kind for Recovery {
                 .check_inheritance(&original, &settings, existing)
                 .await?;
         }
-        let sealed = match &access.secret_key {
-            Some(secret) => {
-                service
-                    .identities
-                    .seal_foreign(&access.name, &String::from_utf8_lossy(secret.as_bytes()))
-                    .await?
-            }
+        let sealed = match &access.keys {
+            Some(keys) => service.identities.seal_foreign(&access.name, keys).await?,
             None => Bytes::new(),
         };
         let stored = Specification {

@@ -153,7 +153,7 @@ impl KeyTask<'_> {
         while let Err(fault) = self.attempt().await {
             self.link.report(TaskReport::Trouble {
                 key: self.order.key.clone(),
-                why: fault.to_string(),
+                fault,
             });
             self.interruptions += 1;
             let wait = pause.max(self.link.permit.remaining_pause());

@@ -36,7 +36,7 @@ pub(crate) enum TaskReport {
     /// The rule with this ID has left out a version that its filter selects.
     Skipped(String),
     /// The key waits for another attempt, for this reason.
-    Trouble { key: Bytes, why: String },
+    Trouble { key: Bytes, fault: CopyFault },
     /// All reports about the key were sent.
     Done(Bytes),
 }

@@ -144,6 +144,9 @@ pub(crate) struct StoredProgress {
     pub(crate) reported: LogPosition,
     /// Why versions wait.
     pub(crate) problem: Option<String>,
+    /// Whether the latest problem was that the credentials of the target have expired.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_expired_keys: bool,
     /// The rates of the rules at work, by their IDs.
     pub(crate) rates: BTreeMap<String, CopyRate>,
     /// The versions that rules have left out, by their IDs. Rules for which there is no room share the empty ID.

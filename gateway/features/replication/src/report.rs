@@ -214,6 +214,13 @@ impl Replicator {
             missed = next.is_gap.then_some(&snapshot.reading.position);
             waiting = pending(snapshot, rules, &next.changes);
         }
+        let mut problem = progress.problem.clone();
+        if problem.is_some()
+            && progress.has_expired_keys
+            && let Ok((_, target)) = self.line_to(&snapshot.row.target).await
+        {
+            problem = Some(target.renewal_advice());
+        }
         let now_ms = self.service.clock.wall();
         let report = |rule: &ReplicationRule| {
             let pending = waiting.get(rule.id()).copied().unwrap_or_default();
@@ -239,7 +246,7 @@ impl Replicator {
                 skipped_versions: progress.skipped.get(rule.id()).copied().unwrap_or(0),
                 versions_per_second: rate.versions,
                 bytes_per_second: rate.bytes,
-                problem: progress.problem.clone(),
+                problem: problem.clone(),
                 pass: progress.pass.as_ref().map(|pass| pass_report(pass, now_ms)),
                 has_open_request: Some(progress.has_open_request(snapshot)),
             }

@@ -34,6 +34,7 @@ use self::deletions::{FailureSearch, MarkerRelease};
 use self::feed::FailureRetry;
 use self::walk::PassCursor;
 use self::window::{ChangeWindow, KeyWork};
+use crate::fault::CopyFault;
 use crate::key::{self, KeyOrder};
 use crate::link::{DestinationLink, TaskReport};
 use crate::progress::{CopyRate, ExistingVersions, StoredProgress};
@@ -388,14 +389,16 @@ impl<'a> DestinationTurn<'a> {
                     step.events.push(*event);
                 }
                 TaskReport::Skipped(rule) => self.progress.count_skipped(rule),
-                TaskReport::Trouble { key, why } => self.note_trouble(key, why),
+                TaskReport::Trouble { key, fault } => self.note_trouble(key, &fault),
                 TaskReport::Done(key) => self.finish(&key),
             }
         }
         step
     }
 
-    fn note_trouble(&mut self, key: Bytes, why: String) {
+    fn note_trouble(&mut self, key: Bytes, fault: &CopyFault) {
+        let why = fault.to_string();
+        self.progress.has_expired_keys = fault.code == Code::ExpiredToken.as_str();
         if self.progress.problem.is_none() {
             let bucket = self.link.row.bucket_name.as_str();
             let destination = self.link.row.arn.as_str();

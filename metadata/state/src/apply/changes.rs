@@ -7,7 +7,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_digest::Sha256;
-use cairn_model::format_version::LEVEL_OF_RECEIPTS;
+use cairn_model::format_version::{LEVEL_OF_RECEIPTS, LEVEL_OF_SAFE_DEFAULTS};
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::{
@@ -250,7 +250,12 @@ pub(super) fn put_reader(
     command: PutReader,
 ) -> Result<Reply, Stop> {
     let has_name = (1..=limits::READER_NAME_LEN_MAX).contains(&command.name.len());
-    let has_document = (1..=limits::READER_LEN_MAX).contains(&command.document.len());
+    let longest = if context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+        limits::READER_WITH_TOKEN_LEN_MAX
+    } else {
+        limits::READER_LEN_MAX
+    };
+    let has_document = (1..=longest).contains(&command.document.len());
     let deletes = command.document.is_empty() && has_receipts(context);
     if !has_name || !(has_document || deletes) {
         return malformed("the name or the document of a reader has a wrong length");

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::{Job, JobPage, JobState, Refusal, Reply, SteerJob, StepJob, SubmitJob};
@@ -186,22 +187,33 @@ fn put_page(txn: &mut Transaction<'_>, job: String, page: JobPage) -> Result<(),
     Ok(())
 }
 
-/// Pauses, resumes or cancels a job. The session that holds it keeps it until its step has ended.
+/// Pauses, resumes or cancels a job, or replaces one of its pages. The session that holds it keeps it until its step has ended.
 pub(super) fn steer(
     txn: &mut Transaction<'_>,
     context: &Context,
-    command: &SteerJob,
+    command: SteerJob,
 ) -> Result<Reply, Stop> {
     let key = JobKey(command.name.clone());
     let Some(mut job) = txn.get(&key)? else {
         return refuse(Refusal::NoSuchKey);
     };
-    let ended_ms = match command.state() {
+    let is_over = matches!(job.state(), JobState::Done | JobState::Cancelled);
+    let state = command.state();
+    if let Some(page) = command.page
+        && context.has_level(LEVEL_OF_SAFE_DEFAULTS)
+    {
+        if is_over {
+            return refuse(Refusal::PreconditionFailed);
+        }
+        put_page(txn, command.name, page)?;
+        return Ok(Reply::default());
+    }
+    let ended_ms = match state {
         JobState::Active | JobState::Paused => 0,
         JobState::Cancelled => context.now_ms,
         _ => return malformed("state of a job"),
     };
-    if matches!(job.state(), JobState::Done | JobState::Cancelled) {
+    if is_over {
         return refuse(Refusal::PreconditionFailed);
     }
     job.state = command.state;

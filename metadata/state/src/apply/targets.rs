@@ -1,7 +1,9 @@
 //! The other stores of replication: the targets to which buckets are copied, and the access keys with which other stores
 //! copy theirs to this one.
 
-use cairn_model::format_version::LEVEL_OF_REPLICATION;
+use std::ops::RangeInclusive;
+
+use cairn_model::format_version::{LEVEL_OF_REPLICATION, LEVEL_OF_SAFE_DEFAULTS};
 use cairn_model::limits;
 use cairn_wire::metadata::{
     ChangeEvent, ChangeRecord, Destination, MarkReplicating, Origin, PutTarget, Refusal, Reply,
@@ -13,6 +15,12 @@ use crate::keyspace::KeyKind as _;
 use crate::keyspace::replication::{DestinationKey, TargetKey};
 use crate::keyspace::user::UserKey;
 use crate::sites::hooks::{self, AccountEvent};
+
+/// The lengths that an encrypted secret key has only together with a separator and a session token.
+const WITH_TOKEN: RangeInclusive<usize> = {
+    let longest_key = limits::SEALED_SECRET_OVERHEAD + limits::SECRET_KEY_LEN_MAX;
+    longest_key + 1..=longest_key + 1 + limits::SESSION_TOKEN_LEN_MAX
+};
 
 /// Whether the cluster has reached the level of replication.
 pub(super) fn exist(context: &Context) -> bool {
@@ -47,7 +55,9 @@ pub(super) fn put(
             Some(_) => return refuse(Refusal::InUse),
         }
     } else {
-        if !users::is_sealed_secret(&target.sealed_secret) {
+        let has_token = context.has_level(LEVEL_OF_SAFE_DEFAULTS)
+            && WITH_TOKEN.contains(&target.sealed_secret.len());
+        if !has_token && !users::is_sealed_secret(&target.sealed_secret) {
             return malformed("the encrypted secret key of a target has a wrong length");
         }
         let all = txn.scan::<TargetKey>(&[TargetKey::PREFIX], limits::TARGETS_MAX)?;

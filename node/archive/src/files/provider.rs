@@ -49,7 +49,12 @@ impl Access {
                 tokio::spawn(serve(socket, Arc::clone(&memory)));
             }
         });
-        let bucket = Bucket::new(&target, &Secret::new("secret"), Arc::new(RealClock::new()));
+        let bucket = Bucket::new(
+            &target,
+            &Secret::new("secret"),
+            None,
+            Arc::new(RealClock::new()),
+        );
         let bucket = bucket.unwrap();
         bucket.set_patience(Duration::ZERO);
         Arc::new(bucket)

@@ -21,6 +21,7 @@ impl From<BackupError> for ApiError {
             BackupError::Absent(_)
             | BackupError::Refused(_)
             | BackupError::Full(_)
+            | BackupError::Expired(_)
             | BackupError::Damaged(_) => (StatusCode::CONFLICT, "BackupRefused"),
             BackupError::Passing(_) | BackupError::Outdated => {
                 (StatusCode::SERVICE_UNAVAILABLE, "TargetUnavailable")

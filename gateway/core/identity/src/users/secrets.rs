@@ -8,12 +8,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_keys::{MasterKey, open_user, seal_user};
-use cairn_objects::{Code, S3Error, SecretKey};
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
+use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::answer::Answer;
 use cairn_wire::metadata::query::Query;
 use cairn_world::{read_lock, write_lock};
 
+use super::ForeignKeys;
 use crate::Identities;
 
 /// The master key, once the gateway has it.
@@ -111,14 +113,24 @@ impl Identities {
         Ok(user)
     }
 
-    /// Encrypts the secret key for another store, to which a job connects.
+    /// Encrypts the secrets for another store, to which a job connects.
     ///
     /// # Errors
-    /// `NotImplemented` while the cluster stores secret keys in clear text, and `ServiceUnavailable`.
+    /// `NotImplemented` while the feature level is too low for them, and `ServiceUnavailable`.
     #[boxed]
-    pub async fn seal_foreign(&self, access_key: &str, secret_key: &str) -> Result<Bytes, S3Error> {
+    pub async fn seal_foreign(
+        &self,
+        access_key: &str,
+        keys: &ForeignKeys,
+    ) -> Result<Bytes, S3Error> {
+        if keys.session_token().or(keys.access_key()).is_some() {
+            let what = "Session tokens for other stores, and new keys for a job,";
+            self.views
+                .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "this request")
+                .await?;
+        }
         let sealed = self.seal(wire::User {
-            secret_key: secret_key.to_owned(),
+            secret_key: keys.0.as_str().to_owned(),
             ..foreign(access_key)
         });
         let sealed = sealed.await?.sealed_secret;
@@ -138,12 +150,12 @@ impl Identities {
         &self,
         access_key: &str,
         sealed: Bytes,
-    ) -> Result<SecretKey, S3Error> {
+    ) -> Result<ForeignKeys, S3Error> {
         let opened = self.open(wire::User {
             sealed_secret: sealed,
             ..foreign(access_key)
         });
-        Ok(SecretKey::new(opened.await?.secret_key))
+        Ok(ForeignKeys(opened.await?.secret_key.into()))
     }
 
     /// Like [`Identities::seal`], but an unchanged secret key keeps its stored bytes. Sites would take other bytes for a

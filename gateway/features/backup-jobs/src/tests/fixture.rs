@@ -7,8 +7,8 @@ use std::time::Duration;
 use cairn_api::backups::{BackupTargetStatus, Pruned};
 use cairn_api::jobs::Job;
 use cairn_boxed::boxed;
+use cairn_identity::ForeignKeys;
 use cairn_job_runner::{Jobs, describe_unchecked};
-use cairn_objects::SecretKey;
 use cairn_service::Service;
 use cairn_service_testing::TestGateway;
 use cairn_telemetry::Registry;
@@ -65,6 +65,8 @@ pub(super) struct Contents {
     pub(super) verified_turns: Vec<u64>,
     pub(super) locks: Vec<Duration>,
     pub(super) hangs_on_open: bool,
+    /// The token that requests give, and that every opening needs.
+    pub(super) session_token: Option<String>,
     manifests: Vec<MadeBackup>,
     pub(super) opened: u32,
     pub(super) at_work: u32,
@@ -97,8 +99,11 @@ impl Archiver for FakeTarget {
     fn parse(&self, description: Value) -> Result<TargetAccess, BackupError> {
         Ok(TargetAccess {
             name: description["directory"].as_str().unwrap().to_owned(),
+            keys: Some(ForeignKeys::new(
+                SECRET,
+                lock(&self.0).session_token.as_deref(),
+            )?),
             location: description,
-            secret_key: Some(SecretKey::new(SECRET)),
         })
     }
 
@@ -112,10 +117,8 @@ impl Archiver for FakeTarget {
         access: &TargetAccess,
         opening: Opening,
     ) -> Result<Box<dyn OpenTarget>, BackupError> {
-        assert_eq!(
-            access.secret_key.as_ref().unwrap().as_bytes(),
-            SECRET.as_bytes()
-        );
+        let keys = ForeignKeys::new(SECRET, lock(&self.0).session_token.as_deref())?;
+        assert_eq!(access.keys, Some(keys));
         lock(&self.0).opened += 1;
         while lock(&self.0).hangs_on_open {
             sleep(TAKES).await;

@@ -66,6 +66,22 @@ async fn the_first_target_needs_one_proof_of_a_key_copy() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_longest_session_token_is_stored_encrypted_once_all_members_can_read_it() {
+    let token = "t".repeat(cairn_model::limits::SESSION_TOKEN_LEN_MAX);
+    let (old, store) = (Store::new(), Store::new());
+    old.target().session_token = Some(token.clone());
+    let metadata = &old.gateway.metadata;
+    metadata.change_row(&ClusterKey, |row| row.level = LEVEL_OF_SAFE_DEFAULTS - 1);
+    let refused = old.create().await.unwrap_err().to_string();
+    assert!(refused.contains("feature level 28"), "{refused}");
+    assert_eq!(old.target().opened, 0, "nothing was created");
+
+    store.target().session_token = Some(token.clone());
+    assert_eq!(store.back_up().await.status, JobState::Done);
+    assert!(!format!("{:?}", store.gateway.metadata.log()).contains(&token));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_proof_for_a_target_on_a_data_device_covers_no_other_target() {
     let store = Store::new();
     let metadata = &store.gateway.metadata;

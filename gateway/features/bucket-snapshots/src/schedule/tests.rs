@@ -190,7 +190,8 @@ async fn submit(gateway: &TestGateway, name: &str, specification: &Value) {
 
 async fn steer(gateway: &TestGateway, name: &str, state: JobState) {
     let (name, state) = (name.to_owned(), state.into());
-    propose(gateway, Command::SteerJob(SteerJob { name, state })).await;
+    let page = None;
+    propose(gateway, Command::SteerJob(SteerJob { name, state, page })).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -351,7 +351,7 @@ fn the_place_of_a_reader_changes_only_from_its_known_revision() {
         (answer.revision, &answer.document[..]),
         (second, &b"[]"[..])
     );
-    let long = "x".repeat(limits::READER_LEN_MAX + 1);
+    let long = "x".repeat(limits::READER_WITH_TOKEN_LEN_MAX + 1);
     for (name, document) in [("", "{}"), ("b", &long), (&long, "{}")] {
         let refused = state.run(put(name, &none, document));
         assert_eq!(refused.refusal(), Refusal::Malformed);

@@ -29,6 +29,7 @@ fn steer(name: &str, state: JobState) -> Command {
     Command::SteerJob(SteerJob {
         name: name.into(),
         state: state.into(),
+        page: None,
     })
 }
 
@@ -151,6 +152,35 @@ fn a_job_that_has_failed_can_be_resumed_and_one_that_is_done_cannot() {
         let resumed = state.run(steer("a", JobState::Active));
         assert_eq!(resumed.refusal(), refusal);
     }
+}
+
+#[test]
+fn a_page_is_replaced_without_disturbing_the_holder_until_the_job_is_over() {
+    let mut state = state();
+    state.done(submit("a"));
+    let session = state.begin();
+    state.done_in(session, Command::StepJob(step("a", 0)));
+    let before = job(&state, "a");
+    let replace = || {
+        Command::SteerJob(SteerJob {
+            name: "a".into(),
+            page: Some(JobPage {
+                document: "keys".into(),
+                ..JobPage::default()
+            }),
+            ..SteerJob::default()
+        })
+    };
+    state.done(replace());
+    let key = JobPageKey {
+        job: "a".into(),
+        series: 0,
+        number: 0,
+    };
+    assert_eq!(state.row(&key).unwrap().document, "keys");
+    assert_eq!(job(&state, "a"), before);
+    state.done(steer("a", JobState::Cancelled));
+    assert_eq!(state.run(replace()).refusal(), Refusal::PreconditionFailed);
 }
 
 #[test]

@@ -69,7 +69,7 @@ impl Archiver for Process {
         Ok(TargetAccess {
             name: TARGET.to_owned(),
             location,
-            secret_key: None,
+            keys: None,
         })
     }
 
