@@ -345,13 +345,13 @@ impl SourceBucket<'_> {
                     _ if !is_setting(kind, &document) => None,
                     Kind::BucketPolicy => {
                         let mut text = renamed(&document, self.name, to.as_str());
-                        // The translation that the survey covers cannot change, and misses conditions on claims.
+                        // The translation that the survey covers cannot change, and misses conditions on claims and MinIO's notation.
                         if self.store.is_minio()
                             && let Some(policy) =
                                 PolicyDocument::parse(&String::from_utf8_lossy(&text))
-                            && policy.differs_from_minio()
+                            && let Some(translated) = policy.translate_stored()
                         {
-                            text = policy.for_anonymous_only().into();
+                            text = translated.into();
                         }
                         SettingValue::unless_empty(parse(kind, &text)?)
                     }

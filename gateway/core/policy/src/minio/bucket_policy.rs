@@ -63,6 +63,24 @@ impl PolicyDocument {
         self.rewritten(with_anonymous_condition)
     }
 
+    /// Translates a policy as MinIO has stored it, unless it needs no change. MinIO writes `Id` as `ID`, and adds an empty
+    /// `Resource` or `Action` to a statement with `NotResource` or `NotAction`.
+    pub fn translate_stored(&self) -> Option<String> {
+        let mut document = self.0.clone();
+        let members = document.as_object_mut()?;
+        if let Some(id) = members.remove("ID") {
+            members.insert("Id".to_owned(), id);
+        }
+        let all = members.get_mut("Statement")?.as_array_mut()?;
+        for statement in all.iter_mut().filter_map(Value::as_object_mut) {
+            statement.retain(|_, element| *element != json!([]));
+        }
+        if self.differs_from_minio() {
+            return Some(Self(document).for_anonymous_only());
+        }
+        (document != self.0).then(|| document.to_string())
+    }
+
     /// Returns the policy as it is written for MinIO.
     pub fn for_minio(&self) -> String {
         self.rewritten(without_anonymous_condition)
@@ -275,6 +293,18 @@ mod tests {
             let restored = PolicyDocument::parse(&translated.for_minio()).unwrap();
             assert!(restored.is_equivalent(&policy) && !translated.is_equivalent(&policy));
         }
+    }
+
+    #[test]
+    fn the_notation_in_which_minio_stores_a_policy_is_translated() {
+        let stored = json!({ "ID": "Policy1", "Version": "2012-10-17", "Statement": [{
+            "Effect": "Allow", "Principal": { "AWS": ["*"] }, "Action": ["s3:GetObject"],
+            "Resource": [], "NotResource": ["arn:aws:s3:::media/private/*"],
+        }]});
+        let translated = PolicyDocument(stored).translate_stored().unwrap();
+        crate::Policy::parse(&translated, Place::Bucket("media")).unwrap();
+        let again = PolicyDocument::parse(&translated).unwrap();
+        assert_eq!(again.translate_stored(), None);
     }
 
     #[test]
