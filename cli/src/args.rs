@@ -382,6 +382,7 @@ impl ServeArgs {
         let vault = self.vault_url;
         ServeSettings {
             takeover: None,
+            minio_omissions: None,
             development: None,
             listen: self.listen,
             certificate,

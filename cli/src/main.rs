@@ -47,7 +47,7 @@ use std::process::ExitCode;
 use args::{Command, DevCommand};
 use cairn_host::Fatal;
 use cairn_node::settings::StorageNodeSettings;
-use cairn_node::{from_minio, gateway, server, storage_node, witness};
+use cairn_node::{from_minio, gateway, minio_settings, server, storage_node, witness};
 use runtime::block_on;
 
 fn main() -> ExitCode {
@@ -61,7 +61,7 @@ fn main() -> ExitCode {
         minio::warn_of_unread();
     }
     if let Command::Server(_) | Command::StorageNode(_) | Command::Gateway(_) = args.command {
-        variables::report_ignored();
+        variables::report_ignored(&args.command);
     }
     open_files::raise();
     let outcome = match args.command {
@@ -124,12 +124,22 @@ fn main() -> ExitCode {
 fn run_server(arguments: args::ServerArgs) -> Result<(), Fatal> {
     directories::check(&arguments.dirs)?;
     let ldap = arguments.serve.ldap.clone();
-    let is_from_minio = arguments.from_minio;
+    let (is_from_minio, replaces_minio) = (arguments.from_minio, minio::is_replaced_by(&arguments));
     let mut settings = arguments.settings();
-    if settings.machine.join.token.is_none() {
+    let may_create_store = settings.machine.join.token.is_none();
+    if may_create_store {
         variables::refuse_ignored_at_first_start(&settings.dirs)?;
     }
     minio::add_identity(&mut settings.serve, ldap)?;
+    if replaces_minio {
+        let volume = is_from_minio.then(|| from_minio::volume(&settings));
+        if let Some(refusal) = minio_settings::adopt(&mut settings, volume.flatten().as_ref())
+            && may_create_store
+            && variables::have_no_store(&settings.dirs)
+        {
+            return Err(refusal);
+        }
+    }
     if is_from_minio {
         from_minio::open(&mut settings)?;
     } else {

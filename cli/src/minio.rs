@@ -4,7 +4,6 @@
 
 mod ldap;
 mod openid;
-mod protective;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -13,11 +12,11 @@ use cairn_declarations::buckets;
 use cairn_gateway::BaseUrl;
 use cairn_host::text;
 use cairn_model::typed;
+use cairn_node::minio_settings;
 use cairn_node::settings::ServeSettings;
-use cairn_node::takeover::CORS_VARIABLE;
 
 use crate::args::ldap::LdapArgs;
-use crate::args::{Args, Command};
+use crate::args::{Args, Command, ServerArgs};
 use crate::{Fatal, directories, help};
 
 /// The image sets this switch. On other machines MinIO may run too, and its variables must not open ports of Cairn.
@@ -79,9 +78,6 @@ impl Invocation {
             return Ok(());
         };
         if reads_variables()? {
-            if is_on(AUTO_ENCRYPTION)? {
-                server.serve.encrypt.get_or_insert(true);
-            }
             if server.dirs.is_empty() {
                 let volumes = text::setting(VOLUMES)?.unwrap_or_default();
                 server.dirs = volumes.split_whitespace().map(PathBuf::from).collect();
@@ -151,13 +147,20 @@ fn reads_identity() -> Result<bool, Fatal> {
     is_on(IDENTITY_SWITCH)
 }
 
-/// Returns what the operator can do, if the variable is a protective one of MinIO that a server ignores.
-pub(crate) fn remedy_if_ignored(name: &str, value: &str) -> Option<&'static str> {
-    if matches!(reads_variables(), Ok(true)) {
-        return protective::remedy(name, value);
-    }
-    // Outside of the image, the variables may belong to a MinIO on the same machine, so only the clearest wish counts.
-    (name == AUTO_ENCRYPTION && typed::switch(value) == Ok(true))
+/// Whether MinIO's settings for access and protection are meant for this server.
+pub(crate) fn is_replaced_by(server: &ServerArgs) -> bool {
+    server.from_minio || matches!(reads_variables(), Ok(true))
+}
+
+/// Returns what the operator can do, if a process that replaces no MinIO ignores a protective variable of MinIO.
+pub(crate) fn remedy_if_ignored(
+    command: &Command,
+    name: &str,
+    value: &str,
+) -> Option<&'static str> {
+    let is_read = matches!(command, Command::Server(server) if is_replaced_by(server));
+    // The variables may belong to a MinIO on the same machine, so only the clearest wish counts.
+    (!is_read && name == AUTO_ENCRYPTION && typed::switch(value) == Ok(true))
         .then_some("Replace the variable with CAIRN_ENCRYPT=true")
 }
 
@@ -218,7 +221,6 @@ pub(crate) fn warn_of_unread() {
         if value.is_empty()
             || name == VOLUMES
             || name == BROWSER_URL
-            || name == AUTO_ENCRYPTION
             || KEYS.contains(&rest.trim_end_matches("_FILE"))
             || crate::service_links::is_service_link(&name)
         {
@@ -235,9 +237,7 @@ pub(crate) fn warn_of_unread() {
             Some((_, long)) if !is_image => {
                 tracing::warn!("{name} has no effect without {SWITCH}=on: the option is --{long}")
             }
-            None if is_image && name == CORS_VARIABLE => tracing::warn!(
-                "{name} counts only at the first start with --from-minio: `cairn admin cors` shows and sets the origins"
-            ),
+            None if is_image && minio_settings::is_examined(&name) => {}
             None if is_image || has_identity && rest.starts_with("IDENTITY_") => {
                 tracing::warn!("{name} has no effect: `cairn server --help` lists the settings")
             }

@@ -14,12 +14,12 @@ use cairn_host::{Fatal, text};
 use cairn_world::{Fault, FaultKind, FaultSource as _};
 use clap::CommandFactory as _;
 
-use crate::args::Args;
+use crate::args::{Args, Command};
 use crate::minio;
 use crate::service_links::is_service_link;
 
 /// The variables that no option has: those of the log and the clock, and secrets, which other users would see on a command line.
-const WITHOUT_OPTION: [&str; 23] = [
+const WITHOUT_OPTION: [&str; 25] = [
     "CAIRN_CONSOLE_OIDC_SECRET",
     "CAIRN_CLOCK_SYNCHRONISED",
     "CAIRN_DEV_RESTARTED",
@@ -40,8 +40,10 @@ const WITHOUT_OPTION: [&str; 23] = [
     "CAIRN_ROOT_SECRET_KEY_FILE",
     "CAIRN_SOURCE_ACCESS_KEY",
     "CAIRN_SOURCE_SECRET_KEY",
+    "CAIRN_SOURCE_SESSION_TOKEN",
     "CAIRN_TARGET_ACCESS_KEY",
     "CAIRN_TARGET_SECRET_KEY",
+    "CAIRN_TARGET_SESSION_TOKEN",
     "CAIRN_VAULT_CREDENTIALS",
 ];
 
@@ -101,7 +103,7 @@ const PROTECTIVE: [&str; 21] = [
 ];
 
 /// Makes the status report each protective variable that this process ignores.
-pub(crate) fn report_ignored() {
+pub(crate) fn report_ignored(command: &Command) {
     let known: LazyCell<_> = LazyCell::new(known);
     let mut faults = Vec::new();
     for (name, value) in std::env::vars_os() {
@@ -111,7 +113,7 @@ pub(crate) fn report_ignored() {
         } else if name.starts_with("CAIRN_") {
             remedy_if_ignored(&name, &known).or_else(|| remedy_for_spelling(&name, &known))
         } else {
-            let of_minio = minio::remedy_if_ignored(&name, &value).map(str::to_owned);
+            let of_minio = minio::remedy_if_ignored(command, &name, &value).map(str::to_owned);
             of_minio.or_else(|| remedy_for_spelling(&name, &known))
         };
         faults.extend(remedy.map(|remedy| {
@@ -133,14 +135,7 @@ pub(crate) fn refuse_ignored_at_first_start(dirs: &[PathBuf]) -> Result<(), Fata
     let Some(fault) = IGNORED_VARIABLES.faults().into_iter().next() else {
         return Ok(());
     };
-    let is_new = |dir: &PathBuf| {
-        let dir = dir.clone();
-        let probe = move || {
-            new_store::lacks_identity(&new_store::store_dir(&dir)) && !node_dir::is_node_dir(&dir)
-        };
-        dir_probe::unless_hung(probe) == Some(true)
-    };
-    if !dirs.iter().all(is_new) {
+    if !have_no_store(dirs) {
         return Ok(());
     }
     let why = format!(
@@ -148,6 +143,16 @@ pub(crate) fn refuse_ignored_at_first_start(dirs: &[PathBuf]) -> Result<(), Fata
         fault.remedy
     );
     Err(Fatal::new(fault.part, why))
+}
+
+/// Whether a start on `dirs` would create a store.
+pub(crate) fn have_no_store(dirs: &[PathBuf]) -> bool {
+    dirs.iter().cloned().all(|dir| {
+        let probe = move || {
+            new_store::lacks_identity(&new_store::store_dir(&dir)) && !node_dir::is_node_dir(&dir)
+        };
+        dir_probe::unless_hung(probe) == Some(true)
+    })
 }
 
 fn is_protective(name: &str) -> bool {

@@ -98,6 +98,12 @@ impl Gateway {
             .await
     }
 
+    /// Returns the CORS origins of buckets without rules.
+    #[boxed]
+    pub async fn cors_origins(&self) -> Result<Vec<String>, S3Error> {
+        self.inner.service.cluster().cors_origins().await
+    }
+
     /// Replaces the CORS origins of buckets without rules.
     ///
     /// # Errors

@@ -81,6 +81,12 @@ pub fn without_option(settings: &mut ServerSettings) -> Result<(), Fatal> {
     Ok(())
 }
 
+/// Opens the volume that `--from-minio` would take over. [`open`] reports why that is impossible.
+pub fn volume(settings: &ServerSettings) -> Option<Volume> {
+    let dir = settings.dirs.first().filter(|dir| is_volume(dir))?;
+    Volume::open(dir).ok()
+}
+
 /// Checks the volume, and adapts the settings of a server with `--from-minio`. Directories without the files of MinIO start as
 /// usual, so one Compose file serves old and new installations.
 ///

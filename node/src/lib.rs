@@ -22,6 +22,7 @@ mod console_port;
 pub mod from_minio;
 pub mod gateway;
 mod metrics_token;
+pub mod minio_settings;
 mod notice;
 mod notifications;
 mod outdated_options;

@@ -44,8 +44,9 @@ use cairn_world::Entropy;
 use crate::process::{Backend, ClientPort, Duties, GatewayRole, LocalServices, Process};
 use crate::settings::ServerSettings;
 use crate::signals::Signals;
+use crate::takeover::Takeover;
 use crate::traces::Traces;
-use crate::{Notice, notice, outdated_options, takeover};
+use crate::{Notice, minio_settings, notice, outdated_options, takeover};
 use cluster::FirstCoding;
 use machine::Machine;
 use membership::Membership;
@@ -224,6 +225,29 @@ struct OpenServer {
 struct RootKeys {
     credentials: Credentials,
     origin: Origin,
+    /// Whether the store had no root user before.
+    is_first: bool,
+}
+
+impl OpenServer {
+    /// Does the work of a server that replaces a MinIO.
+    async fn follow_minio(&self, gateway: &Gateway) -> Result<(), Fatal> {
+        let serve = &self.settings.serve;
+        let takeover = serve.takeover.as_deref();
+        let volume = takeover.and_then(Takeover::new_volume);
+        let is_replacement =
+            |root: &RootKeys| root.is_first && root.origin == Origin::MinioVariables;
+        if volume.is_some() || takeover.is_none() && self.root.as_ref().is_some_and(is_replacement)
+        {
+            minio_settings::cors::adopt(gateway, volume).await?;
+        }
+        takeover::prepare(takeover, gateway).await?;
+        match self.root {
+            Some(_) => minio_settings::list_omissions(serve, gateway).await,
+            None => minio_settings::report_in_status(serve),
+        }
+        Ok(())
+    }
 }
 
 #[async_trait(?Send)]
@@ -239,7 +263,11 @@ impl Duties for OpenServer {
                 .await?;
             parts.tell_survival(settings.notify).await?;
         }
-        takeover::prepare(settings.serve.takeover.as_deref(), gateway).await?;
+        tokio::select! {
+            biased;
+            done = self.follow_minio(gateway) => done?,
+            () = gateway.keep_sessions() => return Err(Fatal::new("server", "the gateway has stopped")),
+        }
         let note = move |dir: &Path| endpoint::note(dir, &url);
         dir_probe::on_each_responding(&self.directories.paths, note);
         (settings.notify)(&Notice::ServerReady {
@@ -406,6 +434,7 @@ impl RootChoice {
             keys: RootKeys {
                 credentials,
                 origin,
+                is_first: known.is_none(),
             },
             source,
             known,
@@ -420,7 +449,7 @@ impl RootChoice {
         settings: &ServerSettings,
         entropy: &dyn Entropy,
     ) -> Result<RootKeys, Fatal> {
-        let (root, is_new) = (&self.keys.credentials, self.known.is_none());
+        let (root, is_new) = (&self.keys.credentials, self.keys.is_first);
         let is_unchanged = self.known.as_ref() == Some(root);
         let source = self.source.after_start(self.keys.origin, is_unchanged);
         users::ensure_root(parts.metadata.as_ref(), root, source, entropy).await?;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_api::imports::Omission;
 use cairn_declarations::buckets::BucketDeclaration;
 use cairn_dirs::fast_dirs::FastDirSettings;
 use cairn_dirs::growth::SchemeChoice;
@@ -59,6 +60,8 @@ pub struct ServeSettings {
     pub console_secret_file: Option<PathBuf>,
     /// The volume of MinIO that [`crate::from_minio::open`] has found.
     pub takeover: Option<Arc<Takeover>>,
+    /// The settings of MinIO that the server ignores. `None` if [`crate::minio_settings::adopt`] has not examined them.
+    pub minio_omissions: Option<Vec<Omission>>,
 }
 
 /// Where a process sends its traces, and how many.

@@ -4,7 +4,6 @@
 //! repeated, because it would bring back what clients have deleted. Only the keys and LDAP policies that the record names as
 //! skipped are tried again. Whatever is left behind goes on the list of omissions, which the health check reports.
 
-mod cors;
 mod iam;
 pub(crate) mod record;
 
@@ -21,7 +20,6 @@ use cairn_identity::users::ROOT;
 use cairn_import::import_iam::{SkippedRecord, iam_scope, retried_scope};
 use cairn_minio::{Unreadable, Volume, VolumeSource};
 
-pub use self::cors::CORS_VARIABLE;
 use self::record::{Record, Stage};
 
 /// The volume on which a server has started.
@@ -41,25 +39,18 @@ pub(crate) async fn prepare(takeover: Option<&Takeover>, gateway: &Gateway) -> R
     };
     let source = VolumeSource::new(Arc::clone(&takeover.volume), takeover.record.keys.clone());
     gateway.connect_volume(Arc::new(source));
-    let work = async {
-        match takeover.record.stage {
-            Stage::Preparing => takeover.fill(gateway).await,
-            Stage::Serving => {
-                if !takeover.record.has_listed_omissions {
-                    list_unknown_omissions(gateway).await;
-                }
-                takeover.retry_skipped(gateway).await
+    match takeover.record.stage {
+        Stage::Preparing => takeover.fill(gateway).await,
+        Stage::Serving => {
+            if !takeover.record.has_listed_omissions {
+                list_unknown_omissions(gateway).await;
             }
+            takeover.retry_skipped(gateway).await
         }
-    };
-    tokio::select! {
-    biased;
-    done = work => done,
-    () = gateway.keep_sessions() => Err(Fatal::new("--from-minio", "the gateway has stopped")),
     }
 }
 
-async fn record_omissions(
+pub(crate) async fn record_omissions(
     gateway: &Gateway,
     scope: String,
     omissions: Vec<Omission>,
@@ -91,6 +82,11 @@ async fn list_unknown_omissions(gateway: &Gateway) {
 }
 
 impl Takeover {
+    /// Returns the volume if no client has been answered yet.
+    pub(crate) fn new_volume(&self) -> Option<&Volume> {
+        matches!(self.record.stage, Stage::Preparing).then_some(&self.volume)
+    }
+
     /// Imports all IAM records or the skipped records, and returns those that are skipped now.
     async fn import_iam(
         &self,
@@ -150,13 +146,6 @@ impl Takeover {
 
     async fn fill(&self, gateway: &Gateway) -> Result<(), Fatal> {
         let skipped = self.import_iam(gateway, None).await?;
-        let mut omissions = Vec::new();
-        let origins = cors::origins(&self.volume, &mut omissions);
-        record_omissions(gateway, "cors".to_owned(), omissions).await?;
-        gateway
-            .set_cors_origins(&origins)
-            .await
-            .map_err(|error| Fatal::new("the CORS origins", error))?;
         let buckets = self.volume.buckets().map_err(unreadable)?;
         for bucket in &buckets {
             let taken = gateway.take_over(bucket, ROOT).await;

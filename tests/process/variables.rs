@@ -3,7 +3,7 @@
 use cairn_compat_suite::Call;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::must_put;
-use cairn_tests::server::{Server, Site};
+use cairn_tests::server::{Server, Site, free_port};
 use cairn_tests::tools::must_run;
 
 use crate::replication::bucket::must;
@@ -85,6 +85,44 @@ fn an_ignored_protective_variable_stops_only_a_first_start() {
     site.set_variables(&["CAIRN_ENCRYPTION=true"]);
     let server = site.start();
     wait_for_status(&server, "Ignored variable: CAIRN_ENCRYPTION");
+}
+
+#[test]
+fn a_replacement_of_minio_gets_its_origins_and_lists_later_restrictions() {
+    let mut site = Site::new(1);
+    site.credentials_given = false;
+    let minio = [
+        "CAIRN_MINIO_VARIABLES=on",
+        "MINIO_ROOT_USER=admin",
+        "MINIO_ROOT_PASSWORD=correct-horse",
+    ];
+    site.set_variables(&minio);
+    let admin = |site: &Site, words: [&str; 2]| {
+        let mut command = std::process::Command::new(cairn_tests::binary::cairn());
+        command.args(["admin", "--dir"]).arg(&site.directories[0]);
+        must_run(command.args(words))
+    };
+    let server = site.start();
+    assert_eq!(admin(&site, ["cors", "show"]).trim(), "*");
+    server.stop();
+    let console = format!("127.0.0.1:{}", free_port());
+    let restrictions = [
+        "MINIO_API_ROOT_ACCESS=off",
+        "MINIO_API_CORS_ALLOW_ORIGIN=https://app.example",
+        "MINIO_BROWSER=off",
+        &format!("MINIO_CONSOLE_ADDRESS={console}"),
+    ];
+    site.set_variables(&[&minio[..], &restrictions].concat());
+    let server = site.start();
+    let listed = admin(&site, ["omission", "list"]);
+    for name in ["MINIO_API_ROOT_ACCESS", "MINIO_API_CORS_ALLOW_ORIGIN"] {
+        assert!(listed.contains(name), "{listed}");
+    }
+    assert!(!site.printed().contains(&console));
+    server.stop();
+    site.set_variables(&minio);
+    let _server = site.start();
+    assert!(!admin(&site, ["omission", "list"]).contains("MINIO_"));
 }
 
 #[test]

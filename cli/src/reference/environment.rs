@@ -33,7 +33,7 @@ struct Group {
     variables: &'static [(&'static str, &'static str)],
 }
 
-const GROUPS: [Group; 6] = [
+const GROUPS: [Group; 7] = [
     Group {
         title: "Secrets",
         introduction: "Secrets have no options, because other users of a machine can see command lines.",
@@ -71,11 +71,11 @@ const GROUPS: [Group; 6] = [
                 "The console's OpenID Connect client secret, as an alternative to `--console-oidc-secret-file`.",
             ),
             (
-                "CAIRN_SOURCE_ACCESS_KEY CAIRN_SOURCE_SECRET_KEY",
-                "Credentials for the source store of `cairn admin import`.",
+                "CAIRN_SOURCE_ACCESS_KEY CAIRN_SOURCE_SECRET_KEY CAIRN_SOURCE_SESSION_TOKEN",
+                "Credentials for the source store of `cairn admin import`. Only temporary credentials have a session token.",
             ),
             (
-                "CAIRN_TARGET_ACCESS_KEY CAIRN_TARGET_SECRET_KEY",
+                "CAIRN_TARGET_ACCESS_KEY CAIRN_TARGET_SECRET_KEY CAIRN_TARGET_SESSION_TOKEN",
                 "Credentials for the replication target of `cairn admin target add`, and for the bucket of `cairn backup` and `cairn export`.",
             ),
         ],
@@ -175,14 +175,29 @@ const GROUPS: [Group; 6] = [
             ),
             ("MINIO_DEFAULT_BUCKETS", "Sets `--buckets`."),
             ("MINIO_DOMAIN", "Sets `--domain`."),
-            ("MINIO_KMS_AUTO_ENCRYPTION", "If `on`, sets `--encrypt`."),
-            (
-                "MINIO_KMS_SECRET_KEY MINIO_KMS_KES_ENDPOINT MINIO_KMS_SERVER MINIO_POLICY_PLUGIN_URL MINIO_POLICY_OPA_URL MINIO_AUDIT_WEBHOOK_ENDPOINT MINIO_AUDIT_KAFKA_BROKERS MINIO_API_ROOT_ACCESS",
-                "Not supported. They protect data, so they stop a first start, and the status of an existing store reports them.",
-            ),
             (
                 "MINIO_API_CORS_ALLOW_ORIGIN",
-                "The default CORS origins of a takeover. `--from-minio` reads it at the first start, also without `CAIRN_MINIO_VARIABLES`.",
+                "The CORS origins of a takeover, and of a new store with MinIO's root credentials. The default is `*`. Needs no `CAIRN_MINIO_VARIABLES`.",
+            ),
+        ],
+    },
+    Group {
+        title: "MinIO's restrictions",
+        introduction: "These variables count with `CAIRN_MINIO_VARIABLES` or `--from-minio`. A takeover also reads their stored values, which the variables override. A feature that is off has no effect.",
+        variables: &[
+            ("MINIO_BROWSER", "If `off`, there is no console."),
+            ("MINIO_KMS_AUTO_ENCRYPTION", "If `on`, sets `--encrypt`."),
+            (
+                "MINIO_API_ROOT_ACCESS MINIO_KMS_SECRET_KEY MINIO_KMS_SECRET_KEY_FILE MINIO_KMS_KES_ENDPOINT MINIO_KMS_SERVER MINIO_POLICY_PLUGIN_URL MINIO_POLICY_OPA_URL MINIO_IAM_OPA_URL MINIO_AUDIT_WEBHOOK_ENABLE MINIO_AUDIT_KAFKA_ENABLE MINIO_AUDIT_LOGGER_HTTP_ENDPOINT MINIO_WORM",
+                "Stop a first start. An existing store lists them as omissions.",
+            ),
+            (
+                "MINIO_IDENTITY_OPENID_VENDOR MINIO_IDENTITY_TLS_ENABLE MINIO_IDENTITY_PLUGIN_URL MINIO_ETCD_ENDPOINTS MINIO_STS_DURATION MINIO_BROWSER_SESSION_DURATION MINIO_BROWSER_HSTS_SECONDS MINIO_API_REQUESTS_MAX MINIO_API_OBJECT_MAX_VERSIONS MINIO_STORAGE_CLASS_STANDARD MINIO_CONFIG",
+                "Listed as omissions, as is an identity provider that Cairn does not use. The storage class counts only if Cairn has less parity.",
+            ),
+            (
+                "MINIO_CONFIG_ENV_FILE",
+                "A file with variables. Only these restrictions and the CORS origins are read from it.",
             ),
         ],
     },

@@ -175,14 +175,14 @@ pub(crate) fn check(input: &[u8]) -> Verdict {
     write(root, PART_FILE, &blocks_of(content));
 
     let volume = Arc::new(Volume::open(root).expect("a valid format"));
-    let origins = volume.cors_origins();
+    let configuration = volume.configuration();
     let Ok(survey) = volume.survey() else {
         return Verdict::Refused;
     };
     let source = VolumeSource::new(volume, survey.keys);
     let imported = block_on(import(&source)).expect("a surveyed volume can be imported");
     assert_eq!(imported, (survey.versions, survey.bytes));
-    Verdict::accepted_if(origins.is_ok())
+    Verdict::accepted_if(configuration.is_ok())
 }
 
 /// Reads all versions as an import does. Returns their number and their bytes.

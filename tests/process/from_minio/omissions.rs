@@ -8,7 +8,7 @@ use cairn_tests::tools::{must_fail, must_run};
 use serde_json::{Value, json};
 
 use super::{READ_A, admin, get, must, site, start, wait_for_job};
-use crate::minio::Minio;
+use crate::minio::{KEYS, Minio};
 
 fn wait_for_health(server: &Server<'_>, status: &str) {
     eventually(status, HANG_LIMIT, || {
@@ -77,4 +77,29 @@ fn a_long_policy_an_odd_key_and_an_unknown_event_are_listed() {
     must_run(&mut compare());
     server.stop();
     wait_for_health(&start(&site), "ok");
+}
+
+#[test]
+fn a_stored_restriction_stops_only_the_first_start() {
+    let mut site = site();
+    let Some(minio) = Minio::start_with(site.home(), &[]) else {
+        return;
+    };
+    minio.mc(&["admin", "config", "set", "old", "api", "root_access=off"]);
+    drop(minio);
+    site.refuses("with the variable MINIO_API_ROOT_ACCESS=on");
+    assert!(!site.home().join("data/.cairn").exists());
+    let keys = [
+        format!("MINIO_ROOT_USER={}", KEYS.0),
+        format!("MINIO_ROOT_PASSWORD={}", KEYS.1),
+    ];
+    site.set_variables(&[&keys[0], &keys[1], "MINIO_API_ROOT_ACCESS=on"]);
+    let server = start(&site);
+    wait_for_health(&server, "ok");
+    server.stop();
+    site.set_variables(&[&keys[0], &keys[1]]);
+    let server = start(&site);
+    wait_for_health(&server, "degraded");
+    let listed = must_run(&mut admin(&site, "omission list"));
+    assert!(listed.contains("MINIO_API_ROOT_ACCESS"), "{listed}");
 }

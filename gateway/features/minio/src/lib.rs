@@ -3,11 +3,13 @@
 //! ```text
 //!   source    listings and responses for imports ─┐             ┌─ walk      the keys in the order of S3
 //!   survey    can everything be read?             ├─> volume ───┼─ xl_meta   the versions of a key
-//!   iam, settings    users, and bucket settings  ─┘             └─ content   the bytes of a version
+//!   iam, settings    users, and bucket settings   │             └─ content   the bytes of a version
+//!   configuration    server settings             ─┘
 //! ```
 //!
 //! The format was learned from files that MinIO wrote, and `docs/internals/minio-volume.md` describes it.
 
+mod configuration;
 mod content;
 mod iam;
 mod response;
@@ -22,6 +24,7 @@ mod xl_meta;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+pub use configuration::StoredSettings;
 pub use iam::IamRecords;
 pub use settings::translate_setting;
 pub use source::VolumeSource;

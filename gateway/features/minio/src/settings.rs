@@ -26,39 +26,6 @@ const FIELDS: [(&str, &str); 9] = [
 type Settings = BTreeMap<&'static str, String>;
 
 impl Volume {
-    /// Returns the server setting `api cors_allow_origin`, which is empty if MinIO has not stored it.
-    ///
-    /// # Errors
-    /// A configuration that is damaged, encrypted or of an unknown form.
-    pub fn cors_origins(&self) -> Result<String, Unreadable> {
-        let (root, key) = (self.system("config"), "config.json");
-        let Some(document) = self.document(&root, key)? else {
-            return Ok(String::new());
-        };
-        let unknown = || {
-            Unreadable::new(
-                &root.join(key),
-                "the configuration is encrypted or has an unknown form",
-            )
-        };
-        let configuration: Value = serde_json::from_slice(&document).map_err(|_| unknown())?;
-        let settings = configuration
-            .pointer("/api/_")
-            .and_then(Value::as_array)
-            .ok_or_else(unknown)?;
-        match settings
-            .iter()
-            .find(|setting| setting.get("key") == Some(&json!("cors_allow_origin")))
-        {
-            Some(setting) => setting
-                .get("value")
-                .and_then(Value::as_str)
-                .map(str::to_owned)
-                .ok_or_else(unknown),
-            None => Ok(String::new()),
-        }
-    }
-
     pub(crate) fn settings(&self, bucket: &str) -> Result<Settings, Unreadable> {
         self.bucket(bucket)?;
         let (root, key) = (self.system("buckets"), format!("{bucket}/.metadata.bin"));
