@@ -213,4 +213,26 @@ fn a_move_from_minio_loses_nothing() {
     server.stop();
 }
 
+#[test]
+fn automatic_encryption_becomes_the_default_of_the_bucket() {
+    let old = Site::new(0);
+    let variables = [
+        ("MINIO_KMS_SECRET_KEY", crate::minio::KMS),
+        ("MINIO_KMS_AUTO_ENCRYPTION", "on"),
+    ];
+    let Some(minio) = Minio::start_with(old.home(), &variables) else {
+        return;
+    };
+    make_bucket(&minio.client, "records");
+    let mut site = Site::new(1);
+    site.arguments = vec!["--import-private-addresses".to_owned()];
+    let server = site.start();
+    let page = must_fail(&mut import(&server, &minio, &["--all"]));
+    assert!(page.contains("Restart Cairn with --encrypt"), "{page}");
+    let written = must(&server.client, &Call::new("PUT", "records/a").body("a"));
+    let encryption = written.header("x-amz-server-side-encryption");
+    assert_eq!(encryption, Some("AES256"));
+    server.stop();
+}
+
 const TAGS: &str = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>";
