@@ -18,6 +18,12 @@
   {{- fail "a cluster needs a clusterSecret of at least 32 characters: openssl rand -hex 32" }}
 {{- end }}
 
+{{- range .Values.buckets }}
+  {{- if has .policy (list "none" "private" "download" "upload" "public") }}
+    {{- fail (printf "bucket %s: replace `policy: %s` with `anonymous: %s`, because policy takes JSON text" .name .policy .policy) }}
+  {{- end }}
+{{- end }}
+
 {{- with .Values.ingress }}
   {{- if and .enabled (or (not .host) (eq .host .consoleHost)) }}
     {{- fail "set ingress.host, to a different name than ingress.consoleHost" }}
