@@ -1,9 +1,8 @@
 //! `cairn admin import`.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use cairn_api::imports::{Omission, OtherBuckets, OtherStore};
+use cairn_api::imports::{Omission, OmissionKind, OtherBuckets, OtherStore};
 use cairn_api::jobs::{Job, NewJob, PlannedTotals};
 use cairn_api::routes;
 use cairn_api::states::JobState;
@@ -21,6 +20,9 @@ const MISSING_KEY: &str = "KMS.NotFoundException";
 
 /// What the refusals begin with for a bucket that Cairn does not have.
 const NOT_HERE: [&str; 2] = ["NoSuchBucket", "InvalidBucketName"];
+
+/// The codes with which the source's refusal of new keys is reported.
+const WRONG_KEYS: [&str; 3] = ["AccessDenied", "ExpiredToken", "InvalidArgument"];
 
 /// The kind of job that `--delete` submits.
 const DELETION: &str = "import-delete";
@@ -51,6 +53,7 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         thumbprints: args.thumbprints.clone(),
         access_key: key("CAIRN_SOURCE_ACCESS_KEY")?,
         secret_key: key("CAIRN_SOURCE_SECRET_KEY")?,
+        session_token: text::setting("CAIRN_SOURCE_SESSION_TOKEN")?,
     };
     // A caller may be allowed to submit jobs, but not to list them.
     let listed = client.request(routes::ListJobs::new());
@@ -78,16 +81,17 @@ pub(super) fn run(client: &Client, args: &ImportArgs) -> Result<(), Fatal> {
         listed,
         earlier,
     };
-    let deletions = if args.scope.delete {
-        importer.delete_withdrawn()?
-    } else {
-        BTreeMap::new()
-    };
+    if !args.dry_run && args.from != MINIO_VOLUME {
+        importer.renew_keys()?;
+    }
     if args.dry_run {
         omissions::lines(&importer.listed.omissions)
             .into_iter()
             .for_each(console::notice);
-        return importer.dry_run(&deletions);
+        return importer.dry_run();
+    }
+    if args.scope.delete {
+        importer.delete_withdrawn()?;
     }
     let outcome = copy(&importer);
     importer.listed.advice.iter().for_each(console::notice);
@@ -125,18 +129,10 @@ fn is_stranded(job: &Job, caller: Option<&str>) -> bool {
         && (job.problem.is_some() || is_foreign)
 }
 
-/// A job never shows its secret key, so the command cannot tell whether the key has changed.
-fn warn_of_old_keys(job: &Job) {
-    let name = &job.name;
-    let remedy = if is_live(job) {
-        // Cancelling the job would hide the uncopied objects from clients.
-        format!("run `cairn admin job resume {name}`, wait until the job has failed")
-    } else {
-        format!("run `cairn admin job cancel {name}`")
-    };
-    jobs::warn(Some(&format!(
-        "The existing job {name} keeps the source keys with which it was submitted. To use other keys, {remedy}, and repeat this command."
-    )));
+/// Returns whether a job works on the objects of a specification.
+fn has_same_objects(job: &Job, wanted: &Value) -> bool {
+    let agrees = |name: &&str| job.specification.get(*name) == wanted.get(*name);
+    ["from", "bucket", "to", "prefix"].iter().all(agrees)
 }
 
 fn is_live(job: &Job) -> bool {
@@ -156,31 +152,33 @@ impl Importer<'_> {
         }
     }
 
-    /// Lists the imported objects that the source no longer has, and deletes them after a confirmation. Returns their numbers
-    /// for each bucket.
-    fn delete_withdrawn(&self) -> Result<BTreeMap<&str, PlannedTotals>, Fatal> {
-        let mut planned = BTreeMap::new();
+    /// Lists the imported objects of a bucket that the source no longer has, and returns their numbers.
+    fn list_withdrawn(&self, bucket: &str) -> Result<PlannedTotals, Fatal> {
+        let job = self.job(DELETION, bucket, MissingKeys::Skip.name());
+        match jobs::list_changes(self.client, job) {
+            Err(error) if NOT_HERE.iter().any(|code| error.has_code(code)) => {
+                Ok(PlannedTotals::default())
+            }
+            totals => totals,
+        }
+    }
+
+    /// Lists the imported objects that the source no longer has, and deletes them after a confirmation.
+    fn delete_withdrawn(&self) -> Result<(), Fatal> {
+        let (mut affected, mut count) = (Vec::new(), 0);
         for bucket in &self.listed.buckets {
             self.print_heading(bucket);
-            let totals = match jobs::list_changes(
-                self.client,
-                self.job(DELETION, bucket, MissingKeys::Skip.name()),
-            ) {
-                Err(error) if NOT_HERE.iter().any(|code| error.has_code(code)) => {
-                    continue;
-                }
-                totals => totals?,
-            };
-            planned.insert(bucket.as_str(), totals);
+            let totals = self.list_withdrawn(bucket)?;
+            count += totals.deleted;
+            if totals.deleted + totals.failed > 0 {
+                affected.push(bucket);
+            }
         }
-        let mut affected = planned.clone();
-        affected.retain(|_, totals| totals.deleted + totals.failed > 0);
-        let count: u64 = affected.values().map(|totals| totals.deleted).sum();
         console::notice(format_args!(
             "{count} imported objects or versions to delete, because the source no longer has them"
         ));
-        if self.args.dry_run || affected.is_empty() {
-            return Ok(planned);
+        if affected.is_empty() {
+            return Ok(());
         }
         if !self.args.yes && console::agrees("Delete them in Cairn?") != Some(true) {
             return Err(Fatal::new(
@@ -188,11 +186,11 @@ impl Importer<'_> {
                 "nothing was changed. Confirm the deletion on a terminal, or add --yes",
             ));
         }
-        for bucket in affected.keys() {
+        for bucket in affected {
             let job = self.submit(DELETION, bucket, MissingKeys::Skip.name())?;
             jobs::follow(self.client, &job.name)?;
         }
-        Ok(planned)
+        Ok(())
     }
 
     fn print_heading(&self, bucket: &str) {
@@ -220,6 +218,11 @@ impl Importer<'_> {
             "secret_key": self.source.secret_key,
             "missing_keys": missing_keys,
         });
+        if let Some(token) = &self.source.session_token
+            && let Some(fields) = specification.as_object_mut()
+        {
+            fields.insert("session_token".to_owned(), token.as_str().into());
+        }
         // `submit` compares with stored specifications, which have the field only if it is true.
         if self.args.restore_deleted
             && let Some(fields) = specification.as_object_mut()
@@ -251,22 +254,51 @@ impl Importer<'_> {
         }
     }
 
+    /// Gives the keys of this command to the unfinished jobs for its buckets. A job never shows its secrets, so the command
+    /// cannot tell whether they have changed.
+    fn renew_keys(&self) -> Result<(), Fatal> {
+        for bucket in &self.listed.buckets {
+            let wanted = self.specification(bucket, MissingKeys::Skip.name());
+            for job in self
+                .earlier
+                .iter()
+                .filter(|job| has_same_objects(job, &wanted))
+            {
+                let renewal = NewJob {
+                    kind: job.kind.clone(),
+                    name: Some(job.name.clone()),
+                    specification: wanted.clone(),
+                    ..NewJob::default()
+                };
+                match self.client.submit(routes::SubmitJob, &renewal) {
+                    Ok(_) => {}
+                    Err(error) if WRONG_KEYS.iter().any(|code| error.has_code(code)) => {
+                        return Err(error);
+                    }
+                    // The command can still follow the job, for example during an outage of the source.
+                    Err(error) => jobs::warn(Some(&format!(
+                        "The existing job {} keeps its earlier keys for the source: {error}",
+                        job.name
+                    ))),
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Submits a job, unless an earlier run of this command has.
     fn submit(&self, kind: &str, bucket: &str, missing_keys: &str) -> Result<Job, Fatal> {
         let wanted = self.specification(bucket, missing_keys);
         let is_same = |job: &&Job| {
-            let agrees = |name: &&str| job.specification.get(*name) == wanted.get(*name);
+            let agrees = |name| job.specification.get(name) == wanted.get(name);
             let is_of_use = match kind {
-                "import" => is_live(job) || !self.args.live && agrees(&"restore_deleted"),
+                "import" => is_live(job) || !self.args.live && agrees("restore_deleted"),
                 // The import may have removed the differences that an earlier comparison has found.
                 _ => job.failures == 0,
             };
-            job.kind == kind && is_of_use && ["from", "bucket", "to", "prefix"].iter().all(agrees)
+            job.kind == kind && is_of_use && has_same_objects(job, &wanted)
         };
         if let Some(job) = self.earlier.iter().find(is_same) {
-            if matches!(job.status, JobState::Pausing | JobState::Paused) || job.problem.is_some() {
-                warn_of_old_keys(job);
-            }
             return Ok(job.clone());
         }
         self.client
@@ -274,19 +306,23 @@ impl Importer<'_> {
     }
 
     /// Prints the name of each bucket, and then what its import would do.
-    fn dry_run(&self, deletions: &BTreeMap<&str, PlannedTotals>) -> Result<(), Fatal> {
+    fn dry_run(&self) -> Result<(), Fatal> {
         let mut outcome = Ok(());
         for bucket in &self.listed.buckets {
             let to = self.destination(bucket);
             self.print_heading(bucket);
+            let deletion = if self.args.scope.delete {
+                self.list_withdrawn(bucket)?
+            } else {
+                PlannedTotals::default()
+            };
             let job = self.job("import", bucket, MissingKeys::Skip.name());
             let summarized = jobs::list_changes(self.client, job).and_then(|mut totals| {
-                if let Some(deletion) = deletions.get(bucket.as_str()) {
-                    totals.deleted += deletion.deleted;
-                    totals.kept += deletion.kept;
-                    totals.failed += deletion.failed;
-                }
-                jobs::summarize_changes(totals)
+                totals.deleted += deletion.deleted;
+                totals.kept += deletion.kept;
+                totals.failed += deletion.failed;
+                jobs::summarize_changes(totals)?;
+                self.foresee_differences(to, deletion.kept)
             });
             if let Err(error) = summarized {
                 // Only the last error ends the command.
@@ -296,6 +332,21 @@ impl Importer<'_> {
             }
         }
         outcome
+    }
+
+    /// Fails like the comparison that follows `--delete`, which reports the `kept` objects unless they were accepted.
+    fn foresee_differences(&self, to: &str, kept: u64) -> Result<(), Fatal> {
+        let is_accepted = |entry: &Omission| {
+            entry.kind == OmissionKind::Difference
+                && entry.bucket.as_deref() == Some(to)
+                && entry.count == kept
+                && !entry.is_open()
+        };
+        if kept == 0 || omissions::fetch(self.client)?.iter().any(is_accepted) {
+            return Ok(());
+        }
+        let why = format!("{kept} kept objects or versions would still differ from the source");
+        Err(Fatal::new("dry run", why))
     }
 
     /// Submits a comparison.

@@ -85,7 +85,11 @@ impl Move<'_> {
             OmissionKind::Bucket
         };
         for Outcome { from, problems, .. } in outcomes {
-            let remedy = "Correct the cause, and repeat the command.";
+            let remedy = &format!(
+                "Correct the cause, and repeat the command. If the bucket is in another region, run the command with \
+                 --bucket {} and the --region and --from of that region.",
+                cairn_api::shell_word(from)
+            );
             found.extend(
                 problems
                     .iter()

@@ -14,7 +14,7 @@ use cairn_service::acls::ObjectRequest;
 use cairn_service::annotations::AnnotationRange;
 use http::header::HeaderMap;
 
-use super::object::Transfer;
+use super::object::{Transfer, of_transfer};
 use super::plan;
 
 /// How the annotations of a version differ in both stores.
@@ -118,7 +118,7 @@ impl Transfer<'_> {
             let put = self
                 .service
                 .put_annotation(access, object, None, name, body);
-            put.await?;
+            put.await.map_err(of_transfer)?;
         }
         for name in &difference.extra {
             let deleted = self.service.delete_annotation(access, object, None, name);

@@ -41,7 +41,8 @@ use super::history::{Held, is_alike};
 use super::omissions::{BucketOmissions, FailedObjects, Pass};
 use super::record::ImportRecord;
 use super::step::load_of;
-use super::{Import, MINIO_VOLUME, Specification, TRIES, may_pass};
+use super::troubles::{Troubles, repeat};
+use super::{Import, MINIO_VOLUME, Specification, may_pass};
 
 /// The kind of job.
 #[derive(Debug)]
@@ -290,7 +291,8 @@ impl Comparison {
         }
         for finding in matched.findings {
             let version = finding.version();
-            match self.finding(&finding).await {
+            let clock = self.service().clock.as_ref();
+            match repeat(&self.store, clock, || self.finding(&finding)).await {
                 Ok(None) => {
                     compared.tally.objects += 1;
                     compared.tally.bytes += version.length;
@@ -386,12 +388,12 @@ impl Comparison {
     /// Compares keys until the step is over. Returns whether all were compared.
     async fn keys(
         self: &Arc<Self>,
+        troubles: &Troubles,
         cursor: &mut Cursor,
         tally: &mut Tally,
     ) -> Result<bool, S3Error> {
         let work = self.work.work();
         let (mut there, mut here) = (Keys::unread(), Keys::unread());
-        let mut gives_up = false;
         loop {
             if !there.is_read() {
                 there = self.there(cursor).await?;
@@ -405,18 +407,23 @@ impl Comparison {
             }
             let mut rest = known.as_slice();
             while !rest.is_empty() {
-                let results = self.compare(rest, cursor.has_versions).await;
+                let mut results = self.compare(rest, cursor.has_versions).await;
+                if work.dry_run.is_none() {
+                    let errors = rest.iter().zip(&mut results).filter_map(|(key, compared)| {
+                        Some((key.key.as_str(), compared.trouble.as_mut()?))
+                    });
+                    let errors = errors.collect();
+                    troubles
+                        .judge_keys(work.name, &self.store, &self.specification, errors)
+                        .await;
+                }
                 let compared_keys = rest;
                 rest = rest.get(results.len()..).unwrap_or_default();
                 for (key, compared) in compared_keys.iter().zip(results) {
                     if let Some(error) = &compared.trouble
-                        && !gives_up
+                        && (may_pass(error) || self.refusal.as_ref() == Some(error))
                     {
-                        // What fails again and again counts as a difference, unless the whole store is away.
-                        gives_up = work.troubles >= TRIES;
-                        if !gives_up || self.store.check(self.source_bucket()).await.is_err() {
-                            return Err(error.clone());
-                        }
+                        return Err(error.clone());
                     }
                     let trouble = compared.trouble;
                     let failure = trouble.map(|error| self.failure(&key.key, None, error));
@@ -492,6 +499,15 @@ impl Kind for Compare {
         Ok(prepared)
     }
 
+    async fn renew(
+        &self,
+        service: &Service,
+        stored: &serde_json::Value,
+        submission: &Submission<'_>,
+    ) -> Result<Option<bytes::Bytes>, S3Error> {
+        self.import.renew(service, stored, submission).await
+    }
+
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         let specification: Specification = work.specification()?;
         let sealed = work.data(0).await?;
@@ -502,13 +518,19 @@ impl Kind for Compare {
         let to = BucketName::parse(&specification.to)?;
         let request = specification
             .source_id()
-            .request(work.service, work.origin, &to)
+            .request(work.service, work.origin, &to, work.name)
             .await?;
         let access = work.service.open_bucket(&request).await?;
         let record = ImportRecord::read(work.service, access.bucket()).await?;
+        let option = match self.purpose {
+            Purpose::Compare => "--compare",
+            Purpose::Delete => "--delete",
+        };
         let refusal = match self.purpose {
             Purpose::Compare => None,
-            Purpose::Delete => withdrawn::refusal(&record, &specification, &store).await?,
+            Purpose::Delete => withdrawn::refusal(&record, &specification, &store)
+                .await
+                .map_err(|error| specification.wait_for_new_keys(Some(option), error))?,
         };
         let step = Arc::new(Comparison {
             retention_clock: work.service.retention_clock(access.bucket()).await?,
@@ -524,6 +546,18 @@ impl Kind for Compare {
             access,
             now: self.import.now(),
         });
+        if work.dry_run.is_some() {
+            return self.work_on(work, &step).await;
+        }
+        self.import.troubles.wait(work.name).await;
+        let done = self.work_on(work, &step).await;
+        let done = self.import.troubles.end_step(work.name, &step.store, done);
+        done.map_err(|error| step.specification.wait_for_new_keys(Some(option), error))
+    }
+}
+
+impl Compare {
+    async fn work_on(&self, work: &Work<'_>, step: &Arc<Comparison>) -> Result<Step, S3Error> {
         let mut cursor = match work.cursor::<Cursor>()? {
             Some(cursor) => cursor,
             None => Cursor {
@@ -533,7 +567,9 @@ impl Kind for Compare {
             },
         };
         let (mut tally, begun) = (Tally::default(), cursor.after.clone());
-        let compared = step.keys(&mut cursor, &mut tally).await;
+        let compared = step
+            .keys(&self.import.troubles, &mut cursor, &mut tally)
+            .await;
         cursor.failed.add(&tally.failures);
         let ended = match compared {
             Ok(false) => return Step::onward(&cursor, tally),

@@ -25,6 +25,7 @@ impl Transfer<'_> {
     ) -> Result<Step, S3Error> {
         let mut tally = Tally::default();
         let page = keys(self, prefix, &cursor).await?;
+        self.refuse_obstacles(&page.keys).await?;
         for some in page.keys.chunks(AT_ONCE) {
             let effects = join_all(some.iter().map(|versions| self.foresee(work, versions))).await;
             for (newest, effect) in some.iter().map(|versions| versions.last()).zip(effects) {

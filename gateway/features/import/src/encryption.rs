@@ -3,6 +3,8 @@
 //! Without its key, nothing could be written to an imported bucket any more. The operator therefore learns at the
 //! submission which keys are missing, and the import can create them.
 
+pub(crate) mod automatic;
+
 use std::collections::BTreeSet;
 
 use cairn_api::kms_keys::KmsKeyStatus;
@@ -21,8 +23,8 @@ use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Uri};
 use serde::{Deserialize, Serialize};
 
-use super::plan;
 use super::settings::is_setting;
+use super::{may_pass, plan};
 
 const ALGORITHM: &str = "x-amz-server-side-encryption";
 /// The headers that only belong to SSE-KMS.
@@ -211,12 +213,14 @@ async fn needed_keys(
         ..Ask::default()
     });
     // The submission has checked that the bucket can be listed without such details.
-    let Ok(listed) = listed.await else {
-        return Ok(keys);
+    let listed = match listed.await {
+        Ok(listed) => listed,
+        Err(error) if may_pass(&error) => return Err(error),
+        Err(_) => return Ok(keys),
     };
     match kms_keys(&listed) {
         Some(named) => keys.extend(named.iter().filter_map(|name| of_name(name))),
-        None => keys.extend(sampled_keys(store, bucket, &parse_page(&listed)?.versions).await),
+        None => keys.extend(sampled_keys(store, bucket, &parse_page(&listed)?.versions).await?),
     }
     Ok(keys)
 }
@@ -245,18 +249,26 @@ pub(super) fn of_parsed(setting: &Setting) -> Option<String> {
     kms_key(&encryption.by_default()?).map(str::to_owned)
 }
 
-/// Returns the KMS keys of some objects, whose headers are read one by one.
-async fn sampled_keys(store: &Store, bucket: &str, objects: &[StoredVersion]) -> Vec<String> {
+/// Returns the KMS keys of some objects, whose headers are read one by one. A damaged object is ignored, but an outage is not.
+async fn sampled_keys(
+    store: &Store,
+    bucket: &str,
+    objects: &[StoredVersion],
+) -> Result<Vec<String>, S3Error> {
     let distance = objects.len().div_ceil(SAMPLED).max(1);
-    let looks = objects.iter().step_by(distance).map(|object| async move {
-        let described = store
-            .object(bucket, object, &Piece::Whole, true)
-            .await
-            .ok()?;
+    let sample = objects.iter().step_by(distance);
+    let looks =
+        join_all(sample.map(|object| store.object(bucket, object, &Piece::Whole, true))).await;
+    if let [Err(error), _, ..] = looks.as_slice()
+        && looks.iter().all(|look| look.as_ref().is_err_and(may_pass))
+    {
+        return Err(error.clone());
+    }
+    let keys = looks.into_iter().flatten().filter_map(|described| {
         let encryption = requested(described.headers()).ok()??;
         kms_key(&encryption).map(str::to_owned)
     });
-    join_all(looks).await.into_iter().flatten().collect()
+    Ok(keys.collect())
 }
 
 #[cfg(test)]

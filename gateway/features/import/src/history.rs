@@ -251,6 +251,7 @@ pub(crate) mod tests {
             etag: etag.into(),
             length: 5,
             is_delete_marker: false,
+            may_be_archived: false,
         }
     }
 

@@ -8,7 +8,7 @@ use cairn_remote::s3::Piece;
 use cairn_s3::client::StoredVersion;
 use cairn_s3::head::FromHead as _;
 use cairn_s3::object_headers::ObjectHeaders;
-use cairn_s3::{Code, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId};
+use cairn_s3::{Code, ObjectLock, S3Error, Timestamp, VersionId};
 use cairn_service::Service;
 use cairn_service::acls::ObjectRequest;
 use cairn_service::old_store::{ChangedHere, Detail, ImportedVersion};
@@ -16,8 +16,9 @@ use cairn_wire::metadata as wire;
 use http::HeaderMap;
 
 use super::missing::Missing;
-use super::object::{Left, Moved, Transfer, tags_of};
+use super::object::{Left, Moved, Transfer};
 use super::step::ImportStep;
+use super::tags::tags_of;
 use super::{may_pass, plan};
 
 /// What the names of imports begin with, unless their submitter has chosen another one.
@@ -111,9 +112,10 @@ impl Transfer<'_> {
                 .service
                 .imported_version(&access.for_store(), key, held.id)
                 .await?;
-            // An interrupted step may have left a version without its details.
-            let is_due =
-                |here: &ImportedVersion| here.committed <= job.submitted || self.repeats.is_some();
+            // An interrupted step, or the request of a client, may have left a version without its details.
+            let may_be_bare = self.repeats.is_some()
+                || (job.step.specification.live && self.store.local().is_none());
+            let is_due = |here: &ImportedVersion| here.committed <= job.submitted || may_be_bare;
             if let Some(here) = here.filter(is_due) {
                 let updated = self.update(Some(job), missing, version, held.id, &here);
                 self.note(updated.await, version, moved)?;
@@ -152,7 +154,7 @@ impl Transfer<'_> {
         moved: &mut Moved,
     ) -> Result<(), S3Error> {
         match updated {
-            Err(error) if may_pass(&error) && !self.gives_up => Err(error),
+            Err(error) if may_pass(&error) => Err(error),
             // The version was deleted since it was listed.
             Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => Ok(()),
             Err(error) => {
@@ -190,7 +192,7 @@ impl Transfer<'_> {
             key,
             version_id: Some(&id_text),
         };
-        let tags = self.tags_there(version, headers, &here.tags).await?;
+        let tags = tags_of(self.store, self.from, version, headers).await?;
         if tags != here.tags && self.may_change(job, missing, here, Detail::Tags).await? {
             self.service.put_object_tags(access, object, &tags).await?;
         }
@@ -218,24 +220,6 @@ impl Transfer<'_> {
             }
         }
         self.check_lock(access, version, headers).await
-    }
-
-    /// Returns the tags of a version in the other store. Nothing is read if neither store has any.
-    async fn tags_there(
-        &self,
-        version: &StoredVersion,
-        answer: &HeaderMap,
-        here: &ObjectTags,
-    ) -> Result<ObjectTags, S3Error> {
-        let count = plan::number(answer, "x-amz-tagging-count").unwrap_or_default();
-        if count == 0 && here.is_empty() {
-            Ok(ObjectTags::default())
-        } else {
-            match tags_of(self.store, self.from, version).await {
-                Err(error) if error.code() == Code::AccessDenied => Ok(here.clone()),
-                tags => tags,
-            }
-        }
     }
 
     /// Returns whether a detail can get the state that it has in the other store, because it was not changed here.

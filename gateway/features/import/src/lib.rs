@@ -1,6 +1,7 @@
 //! Copies a bucket from another S3 store: a kind of job.
 //!
 //! ```text
+//!   survey     archived versions and unreadable tags refuse the import before any change
 //!   begin      the bucket with its encryption and versioning; in a live import, with all settings that clients notice
 //!   objects    keys in order, in a moving window ──> versions from the oldest on ──> what is missing
 //!   check      the newest versions once more, if there are versions: some stores do not list them completely
@@ -32,6 +33,7 @@ mod import_all;
 pub mod import_iam;
 mod later;
 mod live;
+mod minio_buckets;
 mod missing;
 mod object;
 mod omissions;
@@ -41,19 +43,23 @@ mod pass_on;
 mod plan;
 mod record;
 mod recovery;
+mod renewal;
 mod settings;
 mod step;
+mod survey;
+mod tags;
 mod takeover;
+mod troubles;
 mod uploads;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
-use std::time::Duration;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use cairn_api::imports::usual_region;
 use cairn_boxed::boxed;
-use cairn_identity::OperatorAction;
+use cairn_identity::{ForeignKeys, OperatorAction};
 use cairn_job_runner::{
     CancelledJob, Destination, Failure, Kind, Prepared, Step, Submission, Tally, Work,
 };
@@ -75,6 +81,9 @@ pub use self::iam::{iam_name_digest, record_imported_iam, removed_iam};
 pub use self::import_all::MovedBuckets;
 use self::later::Changed;
 use self::live::Known;
+pub use self::minio_buckets::{
+    MeaningChange, change_bucket_policy, policy_for_minio_clients, sees_bucket_from_minio,
+};
 use self::object::{Moved, Transfer};
 use self::omissions::{BucketOmissions, FailedObjects, Pass};
 pub use self::omissions::{accept_omissions, list_omissions, record_omissions};
@@ -83,15 +92,10 @@ use self::record::{ImportRecord, SourceId};
 pub use self::recovery::Recovery;
 use self::settings::SourceBucket;
 use self::step::ImportStep;
+use self::survey::Survey;
 pub use self::takeover::MINIO_VOLUME;
+use self::troubles::{Troubles, may_pass};
 
-/// How often a step is repeated before the objects that cannot be transferred now count as failures.
-const TRIES: u32 = 5;
-/// For how many tries one counts after which the other store has asked to wait. MinIO asks for a minute, also if it has
-/// lost an object for good.
-const TRIES_OF_WAIT: u32 = 2;
-/// A wait up to this length counts as one try. Cairn asks for a few seconds with every 503.
-const SHORT_WAIT: Duration = Duration::from_secs(5);
 /// When a live import tries the objects again that could not be transferred.
 const AGAIN_AFTER_MS: u64 = 3_600 * 1_000;
 
@@ -116,22 +120,12 @@ pub struct Import {
     live: Mutex<BTreeMap<String, Known>>,
     /// What was changed here in the buckets of the jobs, as far as it is known.
     changed: Mutex<BTreeMap<String, Arc<Changed>>>,
-    /// The troubles of the jobs since their last success, by name.
-    troubles: Mutex<BTreeMap<String, Trouble>>,
+    troubles: Troubles,
     /// The volume of MinIO on which the server has started.
     volume: OnceLock<Arc<dyn LocalStore>>,
 }
 
-/// What keeps a job from getting on.
-#[derive(Clone, Copy, Debug, Default)]
-struct Trouble {
-    /// How often objects could not be transferred.
-    tries: u32,
-    /// Until when the other store has asked for patience, by the monotonic clock.
-    waits_until: Duration,
-}
-
-/// What an import is to do. The secret key is only in the submitted form.
+/// What an import is to do. The secret key and the session token are only in the submitted form.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Specification {
@@ -171,8 +165,10 @@ struct Specification {
     #[serde(default, skip_serializing_if = "MissingKeys::is_default")]
     missing_keys: MissingKeys,
     access_key: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing)]
     secret_key: Option<String>,
+    #[serde(default, skip_serializing)]
+    session_token: Option<String>,
 }
 
 /// When the bucket of a takeover is prepared.
@@ -221,7 +217,15 @@ impl Specification {
     }
 }
 
-/// Where a step begins.
+/// The stored cursor of an import.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Phase {
+    Survey(Survey),
+    Transfer(Cursor),
+}
+
+/// Where a step of the transfer begins.
 #[derive(Serialize, Deserialize)]
 struct Cursor {
     /// The last key that is complete.
@@ -324,7 +328,7 @@ impl Import {
             notifications: Arc::clone(notifications),
             live: Mutex::default(),
             changed: Mutex::default(),
-            troubles: Mutex::default(),
+            troubles: Troubles::new(clock),
             volume: OnceLock::new(),
             faults: Arc::default(),
         }
@@ -338,13 +342,15 @@ impl Import {
         Arc::clone(&self.clock)
     }
 
-    fn store(&self, from: &Specification, secret: SecretKey) -> Result<Store, S3Error> {
+    fn store(&self, from: &Specification, keys: &ForeignKeys) -> Result<Store, S3Error> {
         let address = Address {
             url: &from.from,
             region: &from.region,
-            access_key: &from.access_key,
+            access_key: keys.access_key().unwrap_or(&from.access_key),
+            session_token: keys.session_token(),
             thumbprints: &from.thumbprints,
         };
+        let secret = SecretKey::new(keys.secret_key());
         Store::new(address, secret, self.settings.allows_private, self.clock())
     }
 
@@ -358,8 +364,8 @@ impl Import {
         if from.from == MINIO_VOLUME {
             return self.volume_store();
         }
-        let secret = service.identities.open_foreign(&from.access_key, sealed);
-        self.store(from, secret.await?)
+        let keys = service.identities.open_foreign(&from.access_key, sealed);
+        self.store(from, &keys.await?)
     }
 
     /// Transfers objects until all are there or the step is over. Returns whether all are there.
@@ -371,25 +377,26 @@ impl Import {
         tally: &mut Tally,
     ) -> Result<bool, S3Error> {
         let (work, transfer) = (step.work.work(), &step.transfer());
-        let mut gives_up = false;
         loop {
             let page = keys(transfer, &step.specification.prefix, cursor).await?;
             let mut rest = page.keys.as_slice();
             while !rest.is_empty() {
                 let mut moved = step.transfer_keys(rest, cursor).await;
-                if moved.first().and_then(passing_error).is_none() {
-                    self.forget_tries(work.name);
+                if !step.has_progressed() {
+                    let errors = rest.iter().zip(&mut moved).filter_map(|(versions, moved)| {
+                        Some((versions.first()?.key.as_str(), moved.error.as_mut()?))
+                    });
+                    let errors = errors.collect();
+                    self.troubles
+                        .judge_keys(work.name, &step.store, &step.specification, errors)
+                        .await;
                 }
-                if let Some(error) = moved.iter().find_map(passing_error) {
-                    gives_up = gives_up || self.gives_up(work.name, transfer).await;
-                    if !gives_up {
-                        count(transfer, tally, cursor, rest, moved, Counted::UpToError);
-                        return Err(error);
-                    }
-                    step.try_last(rest, cursor, &mut moved).await;
-                }
+                let error = moved.iter().find_map(passing_error);
                 let later = rest.get(moved.len()..).unwrap_or_default();
-                count(transfer, tally, cursor, rest, moved, Counted::All);
+                count(transfer, tally, cursor, rest, moved);
+                if let Some(error) = error {
+                    return Err(error);
+                }
                 rest = later;
                 if !work.goes_on().await {
                     return Ok(false);
@@ -414,61 +421,13 @@ impl Import {
         Arc::clone(known.entry(job.to_owned()).or_default())
     }
 
-    fn troubles(&self) -> MutexGuard<'_, BTreeMap<String, Trouble>> {
-        lock(&self.troubles)
-    }
-
-    fn forget_tries(&self, job: &str) {
-        if let Some(trouble) = self.troubles().get_mut(job) {
-            trouble.tries = 0;
-        }
-    }
-
-    /// Returns whether objects that could not be transferred count as failures now: they were tried often enough, and
-    /// the other store answers. While it cannot be reached, the import waits.
-    async fn gives_up(&self, job: &str, transfer: &Transfer<'_>) -> bool {
-        // A store that asks for patience is not asked again. Each step begins with a listing, so it counts only if the
-        // store answers.
-        let wait = transfer.store.patience();
-        if wait.is_zero() && transfer.store.check(transfer.from).await.is_err() {
-            return false;
-        }
-        let weight = if wait > SHORT_WAIT { TRIES_OF_WAIT } else { 1 };
-        let mut troubles = self.troubles();
-        let tries = &mut troubles.entry(job.to_owned()).or_default().tries;
-        *tries += weight;
-        let gives_up = *tries > TRIES;
-        if gives_up {
-            *tries = 0;
-        }
-        gives_up
-    }
-
-    /// Waits if the other store has asked for it in the last step.
-    async fn wait(&self, job: &str) {
-        let trouble = self.troubles().get(job).copied().unwrap_or_default();
-        let wait = trouble.waits_until.saturating_sub(self.clock.monotonic());
-        if !wait.is_zero() {
-            self.clock.sleep(wait).await;
-        }
-    }
-
-    /// Notes how the last step of a job has ended.
-    fn note_patience(&self, job: &str, store: &Store, has_failed: bool) {
-        let mut troubles = self.troubles();
-        if has_failed {
-            let waits_until = self.clock.monotonic() + store.patience();
-            troubles.entry(job.to_owned()).or_default().waits_until = waits_until;
-        } else {
-            troubles.remove(job);
-        }
-    }
-}
-
-impl Import {
     async fn work_on(&self, work: &Work<'_>, step: &Arc<ImportStep>) -> Result<Step, S3Error> {
         let specification = &step.specification;
-        let cursor = work.cursor::<Cursor>()?;
+        let (cursor, mut survey) = match work.cursor()? {
+            Some(Phase::Transfer(cursor)) => (Some(cursor), Survey::default()),
+            Some(Phase::Survey(survey)) => (None, survey),
+            None => (None, Survey::default()),
+        };
 
         let bucket = Bucket {
             service: work.service,
@@ -501,6 +460,12 @@ impl Import {
             // This is a step of its own. A repetition could not tell how the bucket was before, and a live import has to
             // serve requests while it waits for another import.
             None => {
+                if step.store.local().is_none() {
+                    let has_versions = bucket.source.has_versions().await?;
+                    if !survey.advance(work, step, has_versions).await? {
+                        return Step::onward(&survey, Tally::default());
+                    }
+                }
                 if !specification.takeover {
                     bucket.record_old_takeover().await?;
                     if bucket.is_unlinked().await? {
@@ -581,7 +546,11 @@ impl Import {
                 Ok(Step::done(tally))
             }
             // What was transferred before the error counts.
-            Err(_) if cursor.place() != begun || !tally.changes.is_empty() => {
+            Err(_)
+                if cursor.place() != begun
+                    || !tally.changes.is_empty()
+                    || step.has_progressed() =>
+            {
                 Step::interrupted(&cursor, tally)
             }
             Err(error) => Err(error),
@@ -643,36 +612,22 @@ async fn versions_of(
     Ok(own.next().unwrap_or_default())
 }
 
-/// Returns whether a transfer that has failed may succeed later.
-fn may_pass(error: &S3Error) -> bool {
-    error.status() >= 500 && error.status() != 501
-}
-
 /// Returns the error of a key that may succeed later.
 fn passing_error(moved: &Moved) -> Option<S3Error> {
     moved.error.clone().filter(may_pass)
 }
 
-/// Which keys of a window are complete.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Counted {
-    All,
-    /// Those before the first error that may pass.
-    UpToError,
-}
-
-/// Counts the results of the leading keys, and moves the cursor behind those that are complete.
+/// Counts the results of the leading keys, and moves the cursor up to the first error that may pass.
 fn count(
     transfer: &Transfer<'_>,
     tally: &mut Tally,
     cursor: &mut Cursor,
     keys: &[Vec<StoredVersion>],
     results: Vec<Moved>,
-    counted: Counted,
 ) {
     let mut is_behind_error = false;
     for (versions, moved) in keys.iter().zip(results) {
-        if counted == Counted::UpToError && passing_error(&moved).is_some() {
+        if passing_error(&moved).is_some() {
             is_behind_error = true;
             continue;
         }
@@ -702,8 +657,9 @@ fn add(
     tally.objects += moved.objects;
     tally.bytes += moved.bytes;
     tally.skipped += moved.skipped;
-    // The check tries existing objects again.
+    // The check tries existing objects again if their newest versions are missing.
     let is_checked = cursor.lists_versions()
+        && !moved.has_all_versions
         && versions
             .last()
             .is_some_and(|newest| !newest.is_delete_marker);
@@ -779,8 +735,7 @@ impl Kind for Import {
         submission: &Submission<'_>,
     ) -> Result<Prepared, S3Error> {
         let mut specification: Specification = submission.read()?;
-        let missing = || S3Error::because(Code::InvalidArgument, "secret_key is missing");
-        let secret = specification.secret_key.take().ok_or_else(missing)?;
+        let secrets = specification.secrets()?;
         if specification.to.is_empty() {
             specification.to.clone_from(&specification.bucket);
         }
@@ -814,7 +769,11 @@ impl Kind for Import {
         let thumbprints = specification.thumbprints.iter();
         let thumbprints: Result<_, S3Error> = thumbprints.map(|text| thumbprint(text)).collect();
         specification.thumbprints = thumbprints?;
-        let store = self.store(&specification, SecretKey::new(secret.as_str()))?;
+        let sealed = service
+            .identities
+            .seal_foreign(&specification.access_key, &secrets)
+            .await?;
+        let store = self.store(&specification, &secrets)?;
         // A wrong address, key or bucket should not become known only when the job runs.
         store.check(&specification.bucket).await?;
         let (keys, bucket) = (specification.missing_keys, &specification.bucket);
@@ -829,10 +788,21 @@ impl Kind for Import {
             keys.prepare(service, &store, bucket, &specification.prefix)
                 .await?;
         }
-        let sealed = service
-            .identities
-            .seal_foreign(&specification.access_key, &secret);
-        Prepared::of(sealed.await?, &specification)
+        Prepared::of(sealed, &specification)
+    }
+
+    async fn renew(
+        &self,
+        service: &Service,
+        stored: &Value,
+        submission: &Submission<'_>,
+    ) -> Result<Option<Bytes>, S3Error> {
+        self.renewed_keys(
+            service,
+            &Specification::stored(stored)?,
+            &submission.read()?,
+        )
+        .await
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
@@ -844,20 +814,23 @@ impl Kind for Import {
             store: self
                 .open_store(work.service, &specification, sealed)
                 .await?,
-            entry: specification.source_id().entry(work.service, &to).await?,
+            entry: specification
+                .source_id()
+                .entry(work.service, &to, work.name)
+                .await?,
             handovers: ImportRecord::handovers(work.service, &to).await?,
             to,
             changed: self.changed(work.name),
+            progressed: AtomicBool::new(false),
             specification,
         });
         if work.dry_run.is_some() {
             return self.work_on(work, &shared).await;
         }
-        self.wait(work.name).await;
+        self.troubles.wait(work.name).await;
         let step = self.work_on(work, &shared).await;
-        let has_failed = step.as_ref().map_or(true, |step| step.is_partial);
-        self.note_patience(work.name, &shared.store, has_failed);
-        step
+        let step = self.troubles.end_step(work.name, &shared.store, step);
+        step.map_err(|error| shared.specification.wait_for_new_keys(None, error))
     }
 
     async fn clean_up(&self, service: &Service, job: &CancelledJob<'_>) -> Result<(), S3Error> {
@@ -865,7 +838,7 @@ impl Kind for Import {
         let to = BucketName::parse(&specification.to)?;
         let request = specification
             .source_id()
-            .request(service, job.origin, &to)
+            .request(service, job.origin, &to, job.name)
             .await?;
         let mut cleaned = uploads::abort(service, &request, &specification.prefix).await;
         cleaned = cleaned.and(deletions::note_cancellation(service, &specification, &to).await);
@@ -928,10 +901,13 @@ mod tests {
     #[test]
     fn the_secret_key_is_not_stored_with_the_specification() {
         let document = json!({
-            "from": "https://a", "bucket": "b", "access_key": "AK", "secret_key": "SK",
+            "from": "https://a", "bucket": "b", "access_key": "AK", "secret_key": "SK", "session_token": "SK-T",
         });
-        let mut specification = Specification::deserialize(&document).unwrap();
-        assert_eq!(specification.secret_key.take().as_deref(), Some("SK"));
+        let specification = Specification::deserialize(&document).unwrap();
+        assert_eq!(
+            specification.secrets().unwrap().session_token(),
+            Some("SK-T")
+        );
         let stored = serde_json::to_string(&specification).unwrap();
         assert!(!stored.contains("SK") && !stored.contains("secret_key"));
     }

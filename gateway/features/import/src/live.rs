@@ -20,7 +20,7 @@ use serde_json::Value;
 
 use super::encryption::MissingKeys;
 use super::object::{Transfer, is_denied_here};
-use super::{Import, Specification, deletions, versions_of};
+use super::{Import, Specification, deletions, may_pass, versions_of};
 
 /// How long a gateway knows a live import before it reads the job again.
 const KNOWN_FOR: Duration = Duration::from_secs(5);
@@ -86,10 +86,10 @@ impl Import {
     async fn read_live(
         &self,
         service: &Service,
-        job: &str,
+        name: &str,
         last: Option<&Live>,
     ) -> Result<Option<Live>, S3Error> {
-        let Some(job) = cairn_job_runner::unfinished(service, job).await? else {
+        let Some(job) = cairn_job_runner::unfinished(service, name).await? else {
             return Ok(None);
         };
         let specification = Specification::stored(&job.specification)?;
@@ -99,11 +99,11 @@ impl Import {
             Some(last) => Arc::clone(&last.store),
             None => {
                 let store = self.open_store(service, &specification, job.data.clone());
-                Arc::new(store.await?)
+                Arc::new(store.await?.without_repeats())
             }
         };
         let to = BucketName::parse(&specification.to)?;
-        let entry = specification.source_id().entry(service, &to).await?;
+        let entry = specification.source_id().entry(service, &to, name).await?;
         Ok(Some(Live {
             store,
             specification: job.specification,
@@ -178,6 +178,11 @@ fn unauthorized() -> S3Error {
     S3Error::because(Code::ServiceUnavailable, message)
 }
 
+/// Returns an error of the source for a client, who must not take the expiry of the import's credentials for their own.
+pub(super) fn for_client(error: S3Error) -> S3Error {
+    if may_pass(&error) { away(error) } else { error }
+}
+
 #[boxed]
 impl OldStore for Import {
     async fn fetch(
@@ -204,7 +209,6 @@ impl OldStore for Import {
             entry: live.entry,
             repeats: None,
             job: None,
-            gives_up: false,
             creates_keys: live.creates_keys,
             is_dry_run: false,
         };
@@ -229,8 +233,9 @@ impl OldStore for Import {
         };
         live.submitter()?;
         require_released(service).await?;
-        let versions =
-            versions_of(&live.store, &live.from, key.as_str(), source.has_versions()).await?;
+        let versions = versions_of(&live.store, &live.from, key.as_str(), source.has_versions())
+            .await
+            .map_err(for_client)?;
         Ok(!versions.is_empty())
     }
 

@@ -17,8 +17,8 @@ use super::conditions::{Newest, unchanged};
 use super::deletions;
 use super::history::{self, Held, History, StandIn};
 use super::object::Transfer;
-use super::plan;
 use super::record::ImportRecord;
+use super::{may_pass, plan};
 
 /// How often a delete marker is removed that the other store does not have any more.
 const UNDONE_MAX: usize = 100;
@@ -113,7 +113,7 @@ impl Transfer<'_> {
         let mut done = history.done;
         if let ([listed], Some(newest)) = (versions, held.last())
             && history::differs_in_etag(listed, newest)
-            && self.hides_md5(listed).await
+            && self.hides_md5(listed).await?
         {
             done = 1;
         }
@@ -334,10 +334,12 @@ impl Transfer<'_> {
     }
 
     /// Returns whether the other store has encrypted an object so that its ETag tells nothing about its bytes.
-    async fn hides_md5(&self, version: &StoredVersion) -> bool {
+    async fn hides_md5(&self, version: &StoredVersion) -> Result<bool, S3Error> {
         let described = self.store.object(self.from, version, &Piece::Whole, true);
-        let described = described.await;
-        described.is_ok_and(|answer| !plan::has_md5(answer.headers()))
+        match described.await {
+            Err(error) if may_pass(&error) => Err(error),
+            described => Ok(described.is_ok_and(|answer| !plan::has_md5(answer.headers()))),
+        }
     }
 
     /// Returns the versions that the key has here, from the oldest to the newest.

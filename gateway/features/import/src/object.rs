@@ -6,17 +6,14 @@ use cairn_identity::Origin;
 use cairn_job_runner::{Effect, ObjectChange, Repetition, Tally};
 use cairn_model::limits::{MIB, PUT_LEN_MAX};
 use cairn_remote::body::{self, ObjectBody};
-use cairn_remote::s3::{AnswerBody, Ask, Piece, Store, fault, of_version};
-use cairn_s3::api::object_tagging;
+use cairn_remote::s3::{AnswerBody, Piece, Store, fault};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::encryption::RequestedEncryption;
 use cairn_s3::head::FromHead as _;
 use cairn_s3::object_headers::{Imported, ObjectHeaders};
 use cairn_s3::sigv4::PayloadSigning;
 use cairn_s3::upload::Upload;
-use cairn_s3::{
-    BucketName, Code, ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId,
-};
+use cairn_s3::{BucketName, Code, ObjectKey, ObjectLock, S3Error, Timestamp, VersionId};
 use cairn_service::access::{self, BucketRequest, Entry};
 use cairn_service::objects::PutObject;
 use cairn_service::old_store::{Fetched, lacks_space};
@@ -29,6 +26,7 @@ use super::conditions::{Newest, retry_if_suspended, unchanged};
 use super::later::Job;
 use super::missing::{Missing, Writing};
 use super::settings::SourceBucket;
+use super::tags::tags_of;
 use super::{encryption, may_pass, plan, versions_of};
 
 /// A read waits for the transfer of objects up to this length.
@@ -50,8 +48,6 @@ pub(super) struct Transfer<'a> {
     pub(super) repeats: Option<Timestamp>,
     /// The job that copies the bucket. A request that waits for an object has none.
     pub(super) job: Option<Job<'a>>,
-    /// Whether versions are left out although another try could copy them.
-    pub(super) gives_up: bool,
     /// Whether KMS keys that objects name, and that are missing here, are created.
     pub(super) creates_keys: bool,
     /// Whether the comparison only pretends to remove delete markers.
@@ -68,21 +64,10 @@ pub(super) struct Moved {
     pub(super) displaced: Option<Effect>,
     /// The versions that could not be copied.
     pub(super) left: Vec<Left>,
+    /// Whether each version is here or listed in `left`.
+    pub(super) has_all_versions: bool,
     /// Why the rest was not transferred.
     pub(super) error: Option<S3Error>,
-}
-
-impl Moved {
-    /// Adds the result of the last try to that of the first.
-    pub(super) fn add_last_try(&mut self, second: Self) {
-        *self = Self {
-            objects: self.objects + second.objects,
-            bytes: self.bytes + second.bytes,
-            skipped: second.skipped.saturating_sub(self.objects),
-            displaced: second.displaced.or(self.displaced),
-            ..second
-        };
-    }
 }
 
 /// A version that could not be copied.
@@ -174,11 +159,10 @@ fn is_about_key(error: &S3Error) -> bool {
 /// Returns whether a transfer has failed because of this store, which an operator can repair. The versions that follow
 /// then wait for this one, because it could not be put before them later.
 fn can_be_mended(error: &S3Error) -> bool {
-    let is_known = matches!(
+    matches!(
         error.code(),
         Code::KmsDisabled | Code::KmsInvalidState | Code::KmsNotFound | Code::QuotaExceeded
-    );
-    is_known || (may_pass(error) && !error.is_of_other_store())
+    )
 }
 
 /// Returns the error of a transfer, without the wording for clients that upload. A body that ends early or is too slow
@@ -255,7 +239,7 @@ impl Transfer<'_> {
             if look == 0 {
                 self.count_repeated(&missing, moved).await?;
             }
-            self.list_lost(&missing, moved).await;
+            self.list_lost(&missing, moved).await?;
             let here = count(versions.len() - missing.versions.len());
             moved.skipped = here.saturating_sub(moved.objects + count(moved.left.len()));
             match self.versions(&missing, moved).await {
@@ -264,6 +248,7 @@ impl Transfer<'_> {
                     if matches!(error.code(), Code::PreconditionFailed | Code::NoSuchKey) => {}
                 Err(error) => return Err(error),
                 Ok(()) => {
+                    moved.has_all_versions = true;
                     self.heal(&missing, moved).await?;
                     return self.catch_up(&missing, moved).await;
                 }
@@ -273,7 +258,7 @@ impl Transfer<'_> {
     }
 
     /// Lists a conflict, and the versions that an earlier import could not copy. The old store may tell again why.
-    async fn list_lost(&self, missing: &Missing<'_>, moved: &mut Moved) {
+    async fn list_lost(&self, missing: &Missing<'_>, moved: &mut Moved) -> Result<(), S3Error> {
         let known = std::mem::take(&mut moved.left);
         for version in &missing.lost {
             let id = &version.version_id;
@@ -281,7 +266,10 @@ impl Transfer<'_> {
                 Some(left) => left.error.clone(),
                 None => {
                     let described = self.store.object(self.from, version, &Piece::Whole, true);
-                    described.await.err().unwrap_or_else(follows_newer)
+                    match described.await {
+                        Err(error) if may_pass(&error) => return Err(error),
+                        described => described.err().unwrap_or_else(follows_newer),
+                    }
                 }
             };
             moved.left.push(Left {
@@ -297,6 +285,7 @@ impl Transfer<'_> {
                 is_newest: false,
                 error,
             }));
+        Ok(())
     }
 
     /// Counts the versions that an interrupted step of the same job has transferred. They are not counted yet.
@@ -436,6 +425,9 @@ impl Transfer<'_> {
                 Ok(None) => writing.withdraw(missing, at),
                 Ok(Some(written)) => {
                     self.count_version(moved, written.length);
+                    if let Some(job) = self.job {
+                        job.step.note_progress();
+                    }
                     writing.has_written = true;
                     writing.settle(missing, at);
                     if written.is_bare {
@@ -445,7 +437,10 @@ impl Transfer<'_> {
                     writing.newest = written.newest();
                 }
                 Err(error) if is_about_key(&error) => return Err(error),
-                Err(error) if may_pass(&error) && !self.gives_up => return Err(error),
+                // The gap stays open, so that a later step or import can copy the version. An archived version can be restored.
+                Err(error) if may_pass(&error) || error.code() == Code::InvalidObjectState => {
+                    return Err(error);
+                }
                 Err(error) => {
                     self.leave_out(missing, &mut writing, at).await?;
                     if can_be_mended(&error) {
@@ -596,10 +591,7 @@ impl Transfer<'_> {
             // A locked version cannot be annotated. Its lock follows.
             headers.lock = ObjectLock::default();
         }
-        let tags = plan::number(answer, "x-amz-tagging-count");
-        if tags.is_some_and(|tags| tags > 0) {
-            headers.tags = tags_of(self.store, self.from, next.version).await?;
-        }
+        headers.tags = tags_of(self.store, self.from, next.version, answer).await?;
         Ok(headers)
     }
 
@@ -629,23 +621,6 @@ impl Transfer<'_> {
     }
 }
 
-/// Reads the tags of a version in the other store.
-pub(super) async fn tags_of(
-    store: &Store,
-    bucket: &str,
-    version: &StoredVersion,
-) -> Result<ObjectTags, S3Error> {
-    let id = version.version_id.as_deref().map(|id| ("versionId", id));
-    let query: Vec<(&str, &str)> = [("tagging", "")].into_iter().chain(id).collect();
-    let document = store.document(Ask {
-        bucket,
-        key: Some(&version.key),
-        query: &query,
-        ..Ask::default()
-    });
-    object_tagging::parse(&document.await.map_err(of_version)?)
-}
-
 #[cfg(test)]
 mod tests {
     use cairn_s3::Timestamp;
@@ -661,6 +636,7 @@ mod tests {
             etag: etag.into(),
             length,
             is_delete_marker: false,
+            may_be_archived: false,
         };
         for (length, etag, expected) in [
             (1, "e", (false, false)),

@@ -13,12 +13,14 @@ use cairn_s3::upload::Upload;
 use cairn_s3::{Code, ObjectKey, S3Error};
 use cairn_service::BucketAccess;
 use cairn_service::uploads::{CompleteUpload, CreateUpload, ImportedUpload};
+use futures_util::TryFutureExt as _;
 use http::header::{HeaderMap, HeaderValue, LAST_MODIFIED};
 
 use super::conditions::unchanged;
 use super::may_pass;
 use super::object::{Next, Transfer, Written, of_transfer};
 use super::plan::{self, Told};
+use super::troubles::repeat;
 
 /// An upload of an import.
 struct Parts<'a> {
@@ -31,6 +33,8 @@ struct Parts<'a> {
     checksum: Option<Told<'a>>,
     /// Whether the object must have the ETag of the other store.
     has_same_etag: bool,
+    /// Whether the stored parts outlast a temporary error.
+    can_resume: bool,
 }
 
 /// What the transfers of all parts of an object need.
@@ -159,6 +163,7 @@ impl Transfer<'_> {
             pieces,
             described,
             checksum,
+            can_resume,
             has_same_etag: is_original
                 && is_plain
                 && plan::has_md5(described)
@@ -203,7 +208,7 @@ impl Transfer<'_> {
             upload_id: parts.upload.id.clone(),
             modified: parts.described.get(LAST_MODIFIED).cloned(),
         };
-        let uploaded = self.all_parts(Arc::new(target), &parts.wanted()).await?;
+        let uploaded = self.all_parts(Arc::new(target), parts).await?;
         parts.check_etag(&uploaded)?;
         let conditions = unchanged(newest);
         let complete = CompleteUpload {
@@ -231,8 +236,9 @@ impl Transfer<'_> {
     async fn all_parts(
         &self,
         target: Arc<PartTarget>,
-        wanted: &[WantedPart],
+        parts: &Parts<'_>,
     ) -> Result<Vec<CompletedPart>, S3Error> {
+        let wanted = &parts.wanted();
         let Some(job) = self.job else {
             let mut uploaded = Vec::with_capacity(wanted.len());
             for part in wanted {
@@ -243,14 +249,26 @@ impl Transfer<'_> {
         let task = |part: &WantedPart| {
             let (step, target, part) = (Arc::clone(job.step), Arc::clone(&target), part.clone());
             let load = Load::of_stream(target.version.length);
-            Task::new(
-                load,
-                async move { step.transfer().part(&target, &part).await },
-            )
+            Task::new(load, async move {
+                let transfer = step.transfer();
+                let attempt = || transfer.part(&target, &part).map_err(of_transfer);
+                repeat(transfer.store, transfer.service.clock.as_ref(), attempt).await
+            })
         };
         let window = job.step.work.work().window;
-        let uploaded = window.run(wanted, Admission::All, task, Result::is_err);
-        uploaded.await.into_iter().collect()
+        let results = window
+            .run(wanted, Admission::All, task, Result::is_err)
+            .await;
+        let first_missing = wanted
+            .iter()
+            .zip(&results)
+            .find(|(part, _)| part.stored.is_none());
+        let has_grown = first_missing.is_some_and(|(_, result)| result.is_ok());
+        let uploaded: Result<Vec<_>, _> = results.into_iter().collect();
+        if has_grown && parts.can_resume && uploaded.as_ref().is_err_and(may_pass) {
+            job.step.note_progress();
+        }
+        uploaded
     }
 
     /// Transfers a part, unless it is here.

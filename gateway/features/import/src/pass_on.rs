@@ -14,6 +14,7 @@ use cairn_service::old_store::away;
 use http::header::{CONTENT_RANGE, HeaderMap, LAST_MODIFIED};
 use http::{Method, StatusCode};
 
+use super::live::for_client;
 use super::{Import, plan};
 
 /// The bytes that the other store sends.
@@ -60,7 +61,7 @@ impl Import {
             query: part.as_slice(),
             headers: &headers,
         };
-        let answer = live.store.answer(ask).await?;
+        let answer = live.store.answer(ask).await.map_err(for_client)?;
         match answer.status() {
             StatusCode::PRECONDITION_FAILED => return Err(S3Error::new(Code::PreconditionFailed)),
             StatusCode::RANGE_NOT_SATISFIABLE => return Err(S3Error::new(Code::InvalidRange)),
@@ -73,12 +74,12 @@ impl Import {
                 });
                 let info = ObjectInfo {
                     not_modified: true,
-                    ..describe(described.await?.headers())?
+                    ..describe(described.await.map_err(for_client)?.headers())?
                 };
                 return Ok((info, None));
             }
             status if status.is_success() => {}
-            _ => return Err(refusal(answer).await),
+            _ => return Err(refusal(&answer)),
         }
         if let Some(local) = live.store.local()
             && !ask.is_head

@@ -188,6 +188,7 @@ mod tests {
             etag: etag.into(),
             length: 5,
             is_delete_marker: false,
+            may_be_archived: false,
         }
     }
 

@@ -1,8 +1,9 @@
 //! Transfers keys as tasks in the window of the job. One task has all versions of a key, so they keep their order.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use cairn_data::window::{Admission, Load, Task};
+use cairn_data::window::{Load, Task};
 use cairn_job_runner::{Repetition, SharedWork, Tally};
 use cairn_remote::s3::Store;
 use cairn_s3::client::StoredVersion;
@@ -26,16 +27,19 @@ pub(super) struct ImportStep {
     pub(super) changed: Arc<Changed>,
     /// The handovers at the start of the step.
     pub(super) handovers: Handovers,
-}
-
-/// Whether versions that cannot be copied now are tried again.
-#[derive(Clone, Copy)]
-enum Attempt {
-    Regular,
-    Last,
+    /// Whether the step has stored something that a repetition will not transfer again.
+    pub(super) progressed: AtomicBool,
 }
 
 impl ImportStep {
+    pub(super) fn note_progress(&self) {
+        self.progressed.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn has_progressed(&self) -> bool {
+        self.progressed.load(Ordering::Relaxed)
+    }
+
     pub(super) fn transfer(self: &Arc<Self>) -> Transfer<'_> {
         let work = self.work.work();
         Transfer {
@@ -52,7 +56,6 @@ impl ImportStep {
                 step: self,
                 revisits: work.was_interrupted,
             }),
-            gives_up: false,
             creates_keys: self.specification.missing_keys == MissingKeys::Create,
             is_dry_run: work.dry_run.is_some(),
         }
@@ -113,65 +116,25 @@ impl ImportStep {
         let moved = work.window.run(
             keys,
             work.admission(),
-            |versions| self.task(versions, cursor, Attempt::Regular),
+            |versions| self.task(versions, cursor),
             |moved| passing_error(moved).is_some(),
         );
         moved.await
     }
 
-    /// Tries the keys with an error that may pass for the last time, and adds what is transferred now.
-    pub(super) async fn try_last(
-        self: &Arc<Self>,
-        keys: &[Vec<StoredVersion>],
-        cursor: &Cursor,
-        moved: &mut [Moved],
-    ) {
-        let (mut failed, mut firsts) = (Vec::new(), Vec::new());
-        for (versions, first) in keys.iter().zip(moved) {
-            if passing_error(first).is_some() {
-                failed.push(versions.clone());
-                firsts.push(first);
-            }
-        }
-        let seconds = self.work.work().window.run(
-            &failed,
-            Admission::All,
-            |versions| self.task(versions, cursor, Attempt::Last),
-            |_| false,
-        );
-        let seconds = seconds.await;
-        for (first, second) in firsts.into_iter().zip(seconds) {
-            first.add_last_try(second);
-        }
-    }
-
-    fn task(
-        self: &Arc<Self>,
-        versions: &[StoredVersion],
-        cursor: &Cursor,
-        attempt: Attempt,
-    ) -> Task<Moved> {
+    fn task(self: &Arc<Self>, versions: &[StoredVersion], cursor: &Cursor) -> Task<Moved> {
         let (step, versions, checks) = (Arc::clone(self), versions.to_vec(), cursor.checks);
         Task::new(load_of(&versions), async move {
-            let transfer = match attempt {
-                Attempt::Regular => step.transfer(),
-                Attempt::Last => Transfer {
-                    gives_up: true,
-                    // The first try has counted them.
-                    repeats: None,
-                    ..step.transfer()
-                },
-            };
+            let transfer = step.transfer();
             let moved = if checks {
                 transfer.check(&versions).await
             } else {
                 transfer.key(&versions).await
             };
             // The transfer has noted each copied version. A key that is tried again notes the rest then.
-            if transfer.gives_up || passing_error(&moved).is_none() {
+            if passing_error(&moved).is_none() {
                 let rest = Tally {
-                    // The last try also skips what the first try has copied.
-                    skipped: if transfer.gives_up { 0 } else { moved.skipped },
+                    skipped: moved.skipped,
                     changes: Vec::from_iter(transfer.displacement(&versions, &moved)),
                     ..Tally::default()
                 };

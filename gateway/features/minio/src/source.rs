@@ -62,6 +62,7 @@ fn listed(key: &str, version: &Version) -> StoredVersion {
         etag: object.map(|object| object.etag.clone()).unwrap_or_default(),
         length: object.map_or(0, |object| object.length),
         is_delete_marker: object.is_none(),
+        may_be_archived: false,
     }
 }
 

@@ -15,14 +15,13 @@ mod clocks;
 mod dry_runs;
 mod kept;
 mod lost;
+mod minio_buckets;
+mod obstacles;
 mod omissions;
 mod settings;
 mod stuck;
 mod versions;
 mod withdrawn;
-
-/// How often a step is repeated before the objects that cannot be transferred now count as failures.
-const TRIES: usize = 5;
 
 fn site() -> Site {
     let settings = Settings {
@@ -123,7 +122,7 @@ async fn counts_of(site: &Site, name: &str) -> [u64; 4] {
 #[tokio::test]
 async fn a_repeated_step_counts_what_the_first_one_has_transferred() {
     let (site, old) = (site(), OldBucket::start(&["a", "bb", "c"], false).await);
-    old.refuse("GET /photos/bb", 503, 1);
+    old.refuse("GET /photos/bb", 503, 8);
     submit(&site, &old, false).await;
     let working = work(&site);
     assert_eq!(counts(&site).await, [3, 0, 0, 4]);
@@ -147,20 +146,10 @@ async fn an_object_with_versions_that_fails_is_counted_once() {
 async fn no_object_fails_because_the_store_was_away_for_long() {
     let (site, old) = (site(), OldBucket::start(&["a", "b"], false).await);
     submit(&site, &old, false).await;
-    old.refuse("list-type", 503, TRIES + 1);
+    old.refuse("list-type", 503, 40);
     old.refuse("GET /photos/a", 503, 1);
     let working = work(&site);
     assert_eq!(counts(&site).await, [2, 0, 0, 2]);
-    working.abort();
-}
-
-#[tokio::test]
-async fn an_object_that_cannot_be_read_fails_after_some_tries() {
-    let (site, old) = (site(), OldBucket::start(&["a", "b"], false).await);
-    old.refuse("GET /photos/a", 500, usize::MAX);
-    submit(&site, &old, false).await;
-    let working = work(&site);
-    assert_eq!(counts(&site).await, [1, 0, 1, 1]);
     working.abort();
 }
 

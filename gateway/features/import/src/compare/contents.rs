@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_data::read_body::ReadBody;
+use cairn_data::read_body::{Aborted, ReadBody};
 use cairn_remote::body::Incoming;
-use cairn_remote::s3::{AnswerBody, Piece};
+use cairn_remote::s3::{AnswerBody, Piece, fault};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::head::FromHead as _;
 use cairn_s3::object_headers::ObjectHeaders;
-use cairn_s3::{Code, ObjectKey, ObjectTags, S3Error, Timestamp};
+use cairn_s3::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::access::BucketRequest;
 use cairn_service::objects::{FoundFor, ReadObject, Version};
 use futures_util::StreamExt as _;
 
 use super::Comparison;
 use crate::history::Held;
-use crate::object::tags_of;
-use crate::plan;
+use crate::tags::tags_of;
+use crate::{may_pass, plan};
 
 /// The storage class of objects without one.
 const USUAL_CLASS: &str = "STANDARD";
@@ -55,10 +55,7 @@ impl Comparison {
             .get_object(&access, key, found, ReadObject::default());
         let (info, body) = read.await?;
         let mut stored = ObjectHeaders::from_head(&plan::request(answer.headers(), 0)?)?;
-        stored.tags = match plan::number(answer.headers(), "x-amz-tagging-count") {
-            None | Some(0) => ObjectTags::default(),
-            Some(_) => tags_of(&self.store, self.source_bucket(), there).await?,
-        };
+        stored.tags = tags_of(&self.store, self.source_bucket(), there, answer.headers()).await?;
         let mut different = differences(&stored, &info.headers, self.now);
         if answer.headers().contains_key(ENCRYPTION) && info.encryption.is_none() {
             different.push("encryption");
@@ -86,7 +83,7 @@ impl Comparison {
                 let message = "It is not here. The other store refuses to describe it, possibly for lack of a key that only clients have (SSE-C).";
                 Ok(S3Error::because(Code::NoSuchVersion, message))
             }
-            Err(error) if error.status() >= 500 => Err(error),
+            Err(error) if may_pass(&error) => Err(error),
             _ => Ok(since(there)),
         }
     }
@@ -151,9 +148,7 @@ async fn first_difference(
             && let Some(body) = &mut here
         {
             let next = body.next().await.transpose();
-            other = next
-                .map_err(|error| unreadable(&error))?
-                .unwrap_or_default();
+            other = next.map_err(unreadable)?.unwrap_or_default();
         }
         let length = one.len().min(other.len());
         if length == 0 {
@@ -178,12 +173,18 @@ async fn first_difference(
 
 fn cut_off(error: S3Error) -> S3Error {
     let message = "The other store has not sent the whole object.";
-    S3Error::because(Code::ServiceUnavailable, message).noting(error.to_string())
+    fault(Code::ServiceUnavailable, message).noting(error.to_string())
 }
 
-fn unreadable(error: &cairn_data::read_body::Aborted) -> S3Error {
-    let message = "The object cannot be read here now.";
-    S3Error::because(Code::ServiceUnavailable, message).noting(error.to_string())
+/// Returns the error for a read in this store. The comparison waits unless the data is lost.
+fn unreadable(error: Aborted) -> S3Error {
+    match error {
+        Aborted::Read(error) => error.into(),
+        Aborted::Short => S3Error::because(
+            Code::ServiceUnavailable,
+            "The object cannot be read here now.",
+        ),
+    }
 }
 
 #[cfg(test)]

@@ -145,6 +145,7 @@ mod tests {
             etag: String::new(),
             length: 1,
             is_delete_marker: false,
+            may_be_archived: false,
         };
         times.iter().map(version).collect()
     }

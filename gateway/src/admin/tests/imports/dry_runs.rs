@@ -98,7 +98,7 @@ async fn a_replacement_counts_once_although_its_step_is_repeated() {
     for key in ["a", "b", "c"] {
         old.put(key, &["newer"], 9_000);
     }
-    old.refuse("GET /photos/b", 503, 1);
+    old.refuse("GET /photos/b", 503, 8);
     // The outdated copy of an object that cannot be read is deleted.
     old.refuse("GET /photos/c", 403, usize::MAX);
     import(&site, &old, "two").await;
