@@ -62,13 +62,21 @@ impl Import {
                 && entry.source == MINIO_VOLUME
                 && entry.kind != OmissionKind::Difference
         };
-        let count = list_omissions(service, &is_missing).await?.len();
+        let missing = list_omissions(service, &is_missing).await?;
+        let count = missing.len();
+        // The names of MinIO's server settings reveal no bucket and no user.
+        let settings: String = missing
+            .iter()
+            .filter(|entry| entry.kind == OmissionKind::Setting && entry.bucket.is_none())
+            .map(|entry| format!(", {}", entry.name))
+            .take(REPORTED_MAX)
+            .collect();
         if count > 0 {
             faults.push(Fault {
                 kind: FaultKind::Import,
-                part: "MinIO's volume".to_owned(),
-                problem: format!("the takeover has left objects, settings or IAM records behind (open omissions: {count})"),
-                remedy: "Keep MinIO's files. Run `cairn admin omission list`, and repair or accept each entry".to_owned(),
+                part: "MinIO".to_owned(),
+                problem: format!("the move from MinIO has left objects, settings or IAM records behind (open omissions: {count}{settings})"),
+                remedy: "Keep any files of MinIO. Run `cairn admin omission list`, and repair or accept each entry".to_owned(),
             });
         }
         Ok(faults)
@@ -91,9 +99,11 @@ impl Import {
             )),
         };
         // An idle job does not notice that its source is gone.
+        let specification = Specification::stored(&job.specification).ok()?;
         self.check_source(service, &job.name)
             .await
             .err()
+            .map(|error| specification.wait_for_new_keys(None, error))
             .map(|error| error.message().to_owned())
             .or(known)
     }

@@ -8,7 +8,9 @@ use cairn_api::imports::{
 use cairn_api::shell_word;
 use cairn_api::usage::{Usage, UsagePage};
 use cairn_boxed::boxed;
+use cairn_identity::ForeignKeys;
 use cairn_remote::s3::{Address, Ask, Store};
+use cairn_s3::client::Software;
 use cairn_s3::sigv4::SecretKey;
 use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::Service;
@@ -68,24 +70,26 @@ impl Import {
         }
         let thumbprints = other.thumbprints.iter().map(|text| thumbprint(text));
         let thumbprints: Vec<String> = thumbprints.collect::<Result<_, _>>()?;
+        let keys = ForeignKeys::new(&other.secret_key, other.session_token.as_deref())?;
         let address = Address {
             url: &other.from,
             region: &other.region,
             access_key: &other.access_key,
+            session_token: keys.session_token(),
             thumbprints: &thumbprints,
         };
-        let secret = SecretKey::new(other.secret_key.as_str());
+        let secret = SecretKey::new(keys.secret_key());
         let store = Store::new(address, secret, self.settings.allows_private, self.clock())?;
         // A store that admits this origin admits every origin.
         let response = store
-            .ask(Ask {
+            .document_with_headers(Ask {
                 headers: &[("origin", "https://any-origin.invalid")],
                 ..Ask::default()
             })
             .await?;
         let mut advice = None;
         if store.is_minio() && service.cluster().cors_origins().await?.is_empty() {
-            let admits_all = response.headers().contains_key(ACCESS_CONTROL_ALLOW_ORIGIN);
+            let admits_all = response.headers.contains_key(ACCESS_CONTROL_ALLOW_ORIGIN);
             advice = Some(
                 if admits_all {
                     ALL_ORIGINS
@@ -95,10 +99,14 @@ impl Import {
                 .to_owned(),
             );
         }
-        let mut buckets = names(&String::from_utf8_lossy(&store.body(response).await?));
+        let mut buckets = names(&String::from_utf8_lossy(&response.body));
         let imported = ImportRecord::buckets_from(service, &other.from).await?;
         let omissions = match moved {
-            MovedBuckets::All => unlisted(&store, other, &imported, &mut buckets).await?,
+            MovedBuckets::All => {
+                let mut omissions = unlisted(&store, other, &imported, &mut buckets).await?;
+                omissions.extend(crate::encryption::automatic::omission(service, &store).await?);
+                omissions
+            }
             MovedBuckets::Named => Vec::new(),
         };
         let mut withdrawn = Vec::new();
@@ -139,7 +147,7 @@ async fn unlisted(
         "S3 does not show users, policies, access keys, identity providers and the other settings of a store.",
         "Create them in Cairn. For MinIO, run `mc admin cluster iam export` and `cairn admin import-iam`.",
     )];
-    let Some(all) = buckets_of_cairn(store).await? else {
+    let Some(all) = buckets_of_cairn(store, buckets).await? else {
         omissions.push(unknown(
             OmissionKind::Bucket,
             "The source may have buckets that it does not list for this key, such as those of other accounts.",
@@ -171,7 +179,11 @@ async fn unlisted(
 }
 
 /// Returns the buckets of all accounts, if the store is a Cairn that shows them to the key.
-async fn buckets_of_cairn(store: &Store) -> Result<Option<Vec<Usage>>, S3Error> {
+async fn buckets_of_cairn(store: &Store, listed: &[String]) -> Result<Option<Vec<Usage>>, S3Error> {
+    let software = store.software(listed.first().map(String::as_str));
+    if software.await? != Some(Software::Cairn) {
+        return Ok(None);
+    }
     let (mut all, mut after) = (Vec::new(), String::new());
     for _ in 0..PAGES_MAX {
         let ask = Ask {
