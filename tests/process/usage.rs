@@ -2,7 +2,7 @@
 
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
-use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
+use cairn_tests::tools::{must_fail, must_run};
 
 #[test]
 fn usage_is_shown_and_quotas_are_set() {

@@ -181,9 +181,11 @@ async fn a_public_access_block_refuses_and_ignores_public_policies() {
     let public = statement("Allow", "s3:GetObject");
     assert_eq!(set_policy(&fixture, public.clone()).await, None);
     assert_eq!(refusal(read(&fixture, ANYBODY, "key").await), None);
-    let mut block = PublicAccessBlock::default();
-    block.block_policy = "true".to_owned();
-    block.restrict = "true".to_owned();
+    let block = PublicAccessBlock {
+        block_policy: "true".to_owned(),
+        restrict: "true".to_owned(),
+        ..PublicAccessBlock::default()
+    };
     let blocked = set(&fixture, Setting::PublicAccessBlock(block)).await;
     assert_eq!(blocked, None);
     assert_eq!(refusal(read(&fixture, ANYBODY, "key").await), DENIED);

@@ -191,8 +191,10 @@ async fn the_uploader_owns_the_object_unless_the_bucket_says_otherwise() {
 async fn a_public_access_block_refuses_and_ignores_public_lists() {
     let fixture = with_lists().await;
     assert_eq!(put(&fixture, "alice", "key", PublicRead).await, None);
-    let mut block = PublicAccessBlock::default();
-    block.block_acls = "true".to_owned();
+    let block = PublicAccessBlock {
+        block_acls: "true".to_owned(),
+        ..PublicAccessBlock::default()
+    };
     let blocked = set(&fixture, Setting::PublicAccessBlock(block)).await;
     assert_eq!(blocked, None);
     for acl in [PublicRead, PublicReadWrite, AuthenticatedRead] {
@@ -202,8 +204,10 @@ async fn a_public_access_block_refuses_and_ignores_public_lists() {
     }
     assert_eq!(put(&fixture, "alice", "new", Private).await, None);
     assert_eq!(reads(&fixture, ANYBODY, "key").await, None);
-    let mut block = PublicAccessBlock::default();
-    block.ignore_acls = "true".to_owned();
+    let block = PublicAccessBlock {
+        ignore_acls: "true".to_owned(),
+        ..PublicAccessBlock::default()
+    };
     let ignored = set(&fixture, Setting::PublicAccessBlock(block)).await;
     assert_eq!(ignored, None);
     assert_eq!(reads(&fixture, ANYBODY, "key").await, DENIED);
