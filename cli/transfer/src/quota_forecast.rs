@@ -5,11 +5,11 @@ use std::sync::Mutex;
 use cairn_api::caller::Permissions;
 use cairn_api::usage::{Quota, UploadRoom};
 use cairn_model::quota::{Amount, QuotaHolder, QuotaRoom};
+use cairn_s3::client::parse_annotations;
 use cairn_world::lock;
-use serde::Deserialize;
 
 use crate::store::NO_HEADERS;
-use crate::{ObjectName, RemoteStore, Result, TransferError};
+use crate::{ObjectName, RemoteStore, Result, StoreAnswer, TransferError};
 
 /// The writes that a dry run has pretended. All of them go to one bucket.
 pub(crate) struct QuotaForecast<'a> {
@@ -35,24 +35,6 @@ struct PlannedWrites {
     freed_bytes: u64,
     room: Option<UploadRoom>,
     may_use_chunks: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct AnnotationListing {
-    annotations: AnnotationEntries,
-}
-
-#[derive(Deserialize)]
-struct AnnotationEntries {
-    #[serde(default, rename = "AnnotationEntry")]
-    entries: Vec<AnnotationEntry>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct AnnotationEntry {
-    size: u64,
 }
 
 impl<'a> QuotaForecast<'a> {
@@ -127,9 +109,9 @@ impl<'a> QuotaForecast<'a> {
             object.path_of_version(version_id)
         );
         let listing = self.store.send("GET", &path, NO_HEADERS, &[]);
-        let listing = listing.and_then(|response| response.document("ListObjectAnnotationsOutput"));
-        listing.map_or(0, |AnnotationListing { annotations }| {
-            annotations.entries.iter().map(|entry| entry.size).sum()
-        })
+        let listing = listing.and_then(StoreAnswer::success).ok();
+        let page = listing.and_then(|response| parse_annotations(&response.body));
+        let (annotations, _) = page.unwrap_or_default();
+        annotations.iter().map(|annotation| annotation.length).sum()
     }
 }
