@@ -34,9 +34,7 @@ impl RemoteStore<'_> {
 
     /// Whether a bucket has Object Lock, or the user may not know.
     fn may_have_locks(&self, bucket: &str) -> Result<bool> {
-        let path = format!("/{}?object-lock", escaped(bucket));
-        let answer = self.send("GET", &path, NO_HEADERS, &[])?;
-        let failure = answer.failure();
+        let failure = self.ask_setting(bucket, "object-lock")?.failure();
         Ok(!failure.is_some_and(|one| one.is_absence() || one.is_unsupported()))
     }
 

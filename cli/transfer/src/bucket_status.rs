@@ -75,12 +75,7 @@ impl RemoteStore<'_> {
     }
 
     fn setting(&self, bucket: &str, resource: &str, element: &str) -> Result<Option<String>> {
-        let answer = self.send(
-            "GET",
-            &format!("/{}?{resource}", escaped(bucket)),
-            NO_HEADERS,
-            &[],
-        )?;
+        let answer = self.ask_setting(bucket, resource)?;
         let is_known = answer.failure().is_none_or(|one| one.is_absence());
         let value = writes::element(&answer.body, element);
         Ok(is_known.then(|| value.unwrap_or_else(|| "Disabled".to_owned())))

@@ -78,12 +78,7 @@ impl RemoteStore<'_> {
             #[serde(default)]
             status: BucketVersioning,
         }
-        let answer = self.send(
-            "GET",
-            &format!("/{}?versioning", escaped(bucket)),
-            NO_HEADERS,
-            &[],
-        )?;
+        let answer = self.ask_setting(bucket, "versioning")?;
         // Not every store has versions.
         if answer.status == 501 {
             return Ok(BucketVersioning::Disabled);
@@ -102,12 +97,7 @@ impl RemoteStore<'_> {
             r#"<VersioningConfiguration xmlns="{NAMESPACE}"><Status>{}</Status></VersioningConfiguration>"#,
             state.name()
         );
-        self.send_document(
-            "PUT",
-            &format!("/{}?versioning", escaped(bucket)),
-            &document,
-        )?
-        .confirmation()
+        self.set_bucket_setting(bucket, "versioning", Some(&document), HeaderList::new())
     }
 
     /// Returns the setting with this query parameter, such as `cors`.
@@ -115,8 +105,13 @@ impl RemoteStore<'_> {
     /// # Errors
     /// A refusal, also for a missing setting, or no response.
     pub fn bucket_setting(&self, bucket: &str, parameter: &str) -> Result<StoreAnswer> {
+        self.ask_setting(bucket, parameter)?.success()
+    }
+
+    /// Requests a setting, and returns the response whatever its status.
+    pub(crate) fn ask_setting(&self, bucket: &str, parameter: &str) -> Result<StoreAnswer> {
         let path = format!("/{}?{parameter}", escaped(bucket));
-        self.send("GET", &path, NO_HEADERS, &[])?.success()
+        self.send("GET", &path, NO_HEADERS, &[])
     }
 
     /// Replaces a setting, or removes it if there is no document.
