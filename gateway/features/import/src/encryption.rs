@@ -12,7 +12,7 @@ use cairn_model::kms_key::DEFAULT_KEY;
 use cairn_model::kms_key::is_in_vault;
 use cairn_remote::s3::{Ask, Piece, Store};
 use cairn_s3::api::bucket_setting;
-use cairn_s3::client::{StoredVersion, kms_keys, parse_page};
+use cairn_s3::client::{ListingKind, StoredVersion, kms_keys, listing_query, parse_page};
 use cairn_s3::encryption::{KmsRequest, RequestedEncryption, kms_key_id};
 use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, Head, S3Error};
@@ -200,13 +200,8 @@ async fn needed_keys(
         keys.extend(of_setting(&document));
     }
     // MinIO adds the headers of the objects if it is asked for them. Others ignore this.
-    let mut query = vec![
-        ("encoding-type", "url"),
-        ("list-type", "2"),
-        ("metadata", "true"),
-        ("prefix", prefix),
-    ];
-    query.retain(|(_, value)| !value.is_empty());
+    let parameters = [("metadata", "true"), ("prefix", prefix)];
+    let query = listing_query(ListingKind::Objects, &parameters);
     let listed = store.document(Ask {
         bucket,
         query: &query,

@@ -7,7 +7,7 @@ use axum::body::Body;
 use cairn_requests::Client;
 use cairn_requests::json::JsonError;
 use cairn_s3::Timestamp;
-use cairn_s3::client::{self, Failure, parse_listing};
+use cairn_s3::client::{self, Failure, ListingKind, listing_query, parse_listing};
 use cairn_s3::sigv4::Credentials;
 use http::header::{HOST, HeaderMap, HeaderValue};
 use http::{Method, Request, Response, StatusCode, Uri};
@@ -88,18 +88,10 @@ impl Reader {
         prefix: &str,
         token: &str,
     ) -> Result<(VecDeque<String>, Option<String>), JsonError> {
-        let mut query = vec![
-            ("encoding-type", "url"),
-            ("list-type", "2"),
-            ("prefix", prefix),
-        ];
-        if !token.is_empty() {
-            query.push(("continuation-token", token));
-        }
-        let bucket = client::path("", &self.bucket, None);
-        let answer = self
-            .get(&format!("{bucket}?{}", client::query(&query)))
-            .await?;
+        let parameters = [("continuation-token", token), ("prefix", prefix)];
+        let query = listing_query(ListingKind::Objects, &parameters);
+        let target = client::target("", &self.bucket, None, &query);
+        let answer = self.get(&target).await?;
         if answer.status() != StatusCode::OK {
             return Err(refusal(answer, prefix).await);
         }
