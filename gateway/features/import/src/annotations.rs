@@ -104,13 +104,8 @@ impl Transfer<'_> {
             let id = version.version_id.as_deref().map(|id| ("versionId", id));
             let query = [("annotation", ""), ("annotationName", name.as_str())];
             let query: Vec<(&str, &str)> = query.into_iter().chain(id).collect();
-            let answer = self.store.ask(Ask {
-                bucket: self.from,
-                key: Some(&version.key),
-                query: &query,
-                ..Ask::default()
-            });
-            let answer = answer.await?;
+            let ask = Ask::get_object(self.from, &version.key, &query);
+            let answer = self.store.ask(ask).await?;
             let length = plan::length(answer.headers()).unwrap_or_default();
             let head = plan::request(&HeaderMap::new(), length)?;
             let upload = Upload::for_object(&head, &PayloadSigning::Unsigned)?;

@@ -202,11 +202,7 @@ async fn needed_keys(
     // MinIO adds the headers of the objects if it is asked for them. Others ignore this.
     let parameters = [("metadata", "true"), ("prefix", prefix)];
     let query = listing_query(ListingKind::Objects, &parameters);
-    let listed = store.document(Ask {
-        bucket,
-        query: &query,
-        ..Ask::default()
-    });
+    let listed = store.document(Ask::get_bucket(bucket, &query));
     // The submission has checked that the bucket can be listed without such details.
     let listed = match listed.await {
         Ok(listed) => listed,

@@ -186,12 +186,8 @@ async fn buckets_of_cairn(store: &Store, listed: &[String]) -> Result<Option<Vec
     }
     let (mut all, mut after) = (Vec::new(), String::new());
     for _ in 0..PAGES_MAX {
-        let ask = Ask {
-            bucket: "v1",
-            key: Some("buckets"),
-            query: &[("after", after.as_str())],
-            ..Ask::default()
-        };
+        let query = [("after", after.as_str())];
+        let ask = Ask::get_object("v1", "buckets", &query);
         let document = match store.document(ask).await {
             Err(error) if may_pass(&error) => return Err(error),
             document => document.unwrap_or_default(),

@@ -258,20 +258,10 @@ impl SourceBucket<'_> {
         }
         // Permissions are checked first, so a missing object will do, and no damaged or slow object can delay the submission.
         let key = format!("{prefix}cairn-permission-check");
-        let object = Ask {
-            bucket: self.name,
-            key: Some(&key),
-            ..Ask::default()
-        };
-        let head = Ask {
-            is_head: true,
-            ..object
-        };
+        let head = Ask::head_object(self.name, &key);
         for (parameter, _) in LOCK_PARTS {
-            let lock = Ask {
-                query: &[(parameter, "")],
-                ..object
-            };
+            let query = [(parameter, "")];
+            let lock = Ask::get_object(self.name, &key, &query);
             if self.store.answer(lock).await?.status() == StatusCode::FORBIDDEN
                 && self.store.answer(head).await?.status() != StatusCode::FORBIDDEN
             {
@@ -293,12 +283,7 @@ impl SourceBucket<'_> {
             }
             let id = version.version_id.as_deref().map(|id| ("versionId", id));
             let query: Vec<_> = [(parameter, "")].into_iter().chain(id).collect();
-            let lock = Ask {
-                bucket: self.name,
-                key: Some(&version.key),
-                query: &query,
-                ..Ask::default()
-            };
+            let lock = Ask::get_object(self.name, &version.key, &query);
             match self.store.document(lock).await {
                 Err(error) if may_pass(&error) => return Err(error),
                 Err(error) if error.code() == Code::AccessDenied && self.has_lock().await? => {
@@ -476,11 +461,7 @@ impl SourceBucket<'_> {
 
     /// Returns whether the store does not implement bucket policies, like Garage.
     async fn lacks_policies(&self) -> Result<bool, S3Error> {
-        let policy = Ask {
-            bucket: self.name,
-            query: &[("policy", "")],
-            ..Ask::default()
-        };
+        let policy = Ask::get_bucket(self.name, &[("policy", "")]);
         match self.store.document(policy).await {
             Err(error) if may_pass(&error) => Err(error),
             answer => Ok(answer.is_err_and(|error| error.code() == Code::NotImplemented)),

@@ -173,11 +173,7 @@ async fn serves_other_key(store: &Store, specification: &Specification, failing:
 }
 
 async fn serves(store: &Store, bucket: &str, key: &str) -> bool {
-    let object = Ask {
-        bucket,
-        key: Some(key),
-        ..Ask::default()
-    };
+    let object = Ask::get_object(bucket, key, &[]);
     let first_byte = Ask {
         headers: &[("range", "bytes=0-0")],
         ..object
@@ -189,11 +185,7 @@ async fn serves(store: &Store, bucket: &str, key: &str) -> bool {
     {
         return false;
     }
-    let head = Ask {
-        is_head: true,
-        ..object
-    };
-    let mut requests = vec![head];
+    let mut requests = vec![Ask::head_object(bucket, key)];
     for query in OBJECT_QUERIES.chunks(1) {
         requests.push(Ask { query, ..object });
     }

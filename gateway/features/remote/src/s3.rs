@@ -110,6 +110,33 @@ pub struct Ask<'a> {
     pub headers: &'a [(&'a str, &'a str)],
 }
 
+impl<'a> Ask<'a> {
+    /// Returns a GET for a listing or a setting.
+    pub fn get_bucket(bucket: &'a str, query: &'a [(&'a str, &'a str)]) -> Self {
+        Self {
+            bucket,
+            query,
+            ..Self::default()
+        }
+    }
+
+    /// Returns a GET for an object, or for a document about it.
+    pub fn get_object(bucket: &'a str, key: &'a str, query: &'a [(&'a str, &'a str)]) -> Self {
+        Self {
+            key: Some(key),
+            ..Self::get_bucket(bucket, query)
+        }
+    }
+
+    /// Returns a HEAD for the current version of an object.
+    pub fn head_object(bucket: &'a str, key: &'a str) -> Self {
+        Self {
+            is_head: true,
+            ..Self::get_object(bucket, key, &[])
+        }
+    }
+}
+
 /// The part of an object that is wanted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Piece {
@@ -249,11 +276,7 @@ impl Store {
     #[boxed]
     pub async fn setting(&self, bucket: &str, parameter: &str) -> Result<Option<Bytes>, S3Error> {
         let query = [(parameter, "")];
-        let read = self.document_or_failure(Ask {
-            bucket,
-            query: &query,
-            ..Ask::default()
-        });
+        let read = self.document_or_failure(Ask::get_bucket(bucket, &query));
         match read.await? {
             Ok(answer) => Ok(Some(answer.body)),
             Err(failure) if failure.is_absence() || failure.is_unsupported() => Ok(None),
@@ -277,13 +300,8 @@ impl Store {
             None => return Ok(None),
         };
         let query = [("bucket", bucket)];
-        let read = self.document_or_failure(Ask {
-            bucket: "minio",
-            key: Some("admin/v3/get-bucket-quota"),
-            query: &query,
-            ..Ask::default()
-        });
-        match read.await? {
+        let ask = Ask::get_object("minio", "admin/v3/get-bucket-quota", &query);
+        match self.document_or_failure(ask).await? {
             Ok(answer) => Ok(quota(&answer.body)),
             Err(failure) if failure.code == NO_QUOTA || failure.is_unsupported() => Ok(None),
             Err(failure) if failure.kind == FailureKind::Expired => Err(error_of(&failure)),
@@ -355,12 +373,7 @@ impl Store {
     ) -> Result<Option<Bytes>, S3Error> {
         let id = version.version_id.as_deref().map(|id| ("versionId", id));
         let query: Vec<(&str, &str)> = [("tagging", "")].into_iter().chain(id).collect();
-        let outcome = self.object_document(Ask {
-            bucket,
-            key: Some(&version.key),
-            query: &query,
-            ..Ask::default()
-        });
+        let outcome = self.object_document(Ask::get_object(bucket, &version.key, &query));
         outcome.await?.map_err(|failure| error_of(&failure))
     }
 
@@ -373,11 +386,8 @@ impl Store {
         if self.local.is_some() {
             return self.setting(bucket, "versioning").await.map(drop);
         }
-        let listed = self.document(Ask {
-            bucket,
-            query: &[("list-type", "2"), ("max-keys", "1")],
-            ..Ask::default()
-        });
+        let query = [("list-type", "2"), ("max-keys", "1")];
+        let listed = self.document(Ask::get_bucket(bucket, &query));
         listed.await.map(drop)
     }
 

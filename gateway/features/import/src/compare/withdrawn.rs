@@ -175,12 +175,7 @@ impl Comparison {
     }
 
     async fn exists_there(&self, key: &str) -> Result<bool, S3Error> {
-        let head = Ask {
-            is_head: true,
-            bucket: self.source_bucket(),
-            key: Some(key),
-            ..Ask::default()
-        };
+        let head = Ask::head_object(self.source_bucket(), key);
         match self.store.ask(head).await {
             Ok(_) => Ok(true),
             Err(error) if error.code() == Code::NoSuchKey => Ok(false),

@@ -21,11 +21,7 @@ async fn is_lost(service: &Service, store: &Store) -> Result<Option<bool>, S3Err
     if !store.is_minio() || store.local().is_some() || service.encrypts_by_default().await? {
         return Ok(Some(false));
     }
-    let ask = Ask {
-        bucket: "minio",
-        key: Some("admin/v3/info"),
-        ..Ask::default()
-    };
+    let ask = Ask::get_object("minio", "admin/v3/info", &[]);
     let document = match store.document(ask).await {
         Err(error) if may_pass(&error) => return Err(error),
         document => document.unwrap_or_default(),

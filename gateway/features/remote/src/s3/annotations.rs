@@ -48,12 +48,7 @@ impl Store {
         let token = token.map(|token| ("continuation-token", token));
         let query = [("annotation", "")].into_iter().chain(id).chain(token);
         let query: Vec<(&str, &str)> = query.collect();
-        let read = self.object_document(Ask {
-            bucket,
-            key: Some(&version.key),
-            query: &query,
-            ..Ask::default()
-        });
+        let read = self.object_document(Ask::get_object(bucket, &version.key, &query));
         match read.await? {
             Ok(document) => Ok(document.as_deref().and_then(parse_annotations)),
             Err(failure) if failure.is_unsupported() => Ok(None),

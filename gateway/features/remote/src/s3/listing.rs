@@ -137,22 +137,13 @@ impl Store {
         parameters: &[(&'static str, &str)],
     ) -> Result<Page, S3Error> {
         let query = listing_query(kind, parameters);
-        let document = self.document(Ask {
-            bucket,
-            query: &query,
-            ..Ask::default()
-        });
+        let document = self.document(Ask::get_bucket(bucket, &query));
         parse_page(&document.await?)
     }
 
     /// Looks for an object. Returns a page that has only this one, or nothing.
     async fn find(&self, bucket: &str, key: &str) -> Result<Page, S3Error> {
-        let found = self.ask(Ask {
-            is_head: true,
-            bucket,
-            key: Some(key),
-            ..Ask::default()
-        });
+        let found = self.ask(Ask::head_object(bucket, key));
         let headers = match found.await {
             Ok(answer) => answer.headers().clone(),
             Err(error) if error.code() == Code::NoSuchKey => return Ok(Page::default()),

@@ -127,11 +127,8 @@ impl Store {
                 ("x-amz-part-number-marker", after.as_str()),
             ];
             let read = self.object_document(Ask {
-                bucket,
-                key: Some(&version.key),
-                query: &query,
                 headers: &headers,
-                ..Ask::default()
+                ..Ask::get_object(bucket, &version.key, &query)
             });
             let page = match read.await? {
                 Ok(Some(document)) => part_lengths(&document),
