@@ -26,6 +26,7 @@ use aws_sigv4::http_request::{
 };
 use aws_sigv4::sign::v4;
 use aws_smithy_runtime_api::client::identity::Identity;
+use cairn_api::error::ErrorResponse;
 use cairn_api::route::{NoContent, Route, Streamed};
 use cairn_api::routes;
 use cairn_api::status::PLAIN_HTTP_REFUSED;
@@ -52,17 +53,6 @@ pub(crate) const EXPECTS_HTTPS: &str = "HttpsRequired";
 const USUAL_REGION: &str = "us-east-1";
 /// Timeout of a call.
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-#[derive(Debug, Deserialize)]
-struct Refusal {
-    error: RefusalBody,
-}
-
-#[derive(Debug, Deserialize)]
-struct RefusalBody {
-    code: String,
-    message: String,
-}
 
 struct CurrentKeys {
     keys: SigningKeys,
@@ -170,7 +160,7 @@ impl Client {
         // `refusal` would take an inactive key for a sign of a wrong endpoint, and drop the code.
         let text = response.body_mut().read_to_string().unwrap_or_default();
         Err(match serde_json::from_str(&text) {
-            Ok(Refusal { error }) => Fatal::refused(error.code, error.message),
+            Ok(ErrorResponse { error }) => Fatal::refused(error.code, error.message),
             Err(_) => self.refusal(response.status(), &text),
         })
     }
@@ -262,8 +252,8 @@ impl Client {
 
     /// Returns the error of an answer without success.
     pub(crate) fn refusal(&self, status: http::StatusCode, text: &str) -> Fatal {
-        match serde_json::from_str::<Refusal>(text) {
-            Ok(Refusal { error })
+        match serde_json::from_str::<ErrorResponse>(text) {
+            Ok(ErrorResponse { error })
                 if error.code == "InvalidAccessKeyId"
                     && settings::identity_beside_dir_variable().is_some() =>
             {
@@ -271,10 +261,10 @@ impl Client {
                 Fatal::new(&self.endpoint.url, format_args!("{} {hint}", error.message))
             }
             // The address comes from a file, and another store may use it now.
-            Ok(Refusal { error }) if error.code == "InvalidAccessKeyId" => {
+            Ok(ErrorResponse { error }) if error.code == "InvalidAccessKeyId" => {
                 self.endpoint.unreached(error.message)
             }
-            Ok(Refusal { error }) => Fatal::refused(error.code, error.message),
+            Ok(ErrorResponse { error }) => Fatal::refused(error.code, error.message),
             Err(_) => unexpected_response(&self.endpoint, status, text),
         }
     }
