@@ -10,7 +10,7 @@ use cairn_api::usage::{Usage, UsagePage};
 use cairn_boxed::boxed;
 use cairn_identity::ForeignKeys;
 use cairn_remote::s3::{Address, Ask, Store};
-use cairn_s3::client::Software;
+use cairn_s3::client::{Software, complete_root};
 use cairn_s3::sigv4::SecretKey;
 use cairn_s3::{BucketName, Code, S3Error};
 use cairn_service::Service;
@@ -87,6 +87,13 @@ impl Import {
                 ..Ask::default()
             })
             .await?;
+        let mut buckets = names(&String::from_utf8_lossy(&response.body));
+        if buckets.is_empty()
+            && complete_root(&response.body).as_deref() != Some("ListAllMyBucketsResult")
+        {
+            let message = "The source has not returned a list of buckets. Its URL must not include the name of a bucket.";
+            return Err(S3Error::because(Code::InvalidArgument, message));
+        }
         let mut advice = None;
         if store.is_minio() && service.cluster().cors_origins().await?.is_empty() {
             let admits_all = response.headers.contains_key(ACCESS_CONTROL_ALLOW_ORIGIN);
@@ -99,7 +106,6 @@ impl Import {
                 .to_owned(),
             );
         }
-        let mut buckets = names(&String::from_utf8_lossy(&response.body));
         let imported = ImportRecord::buckets_from(service, &other.from).await?;
         let omissions = match moved {
             MovedBuckets::All => {

@@ -284,7 +284,7 @@ impl SourceBucket<'_> {
             let id = version.version_id.as_deref().map(|id| ("versionId", id));
             let query: Vec<_> = [(parameter, "")].into_iter().chain(id).collect();
             let lock = Ask::get_object(self.name, &version.key, &query);
-            match self.store.document(lock).await {
+            match self.store.ask(lock).await {
                 Err(error) if may_pass(&error) => return Err(error),
                 Err(error) if error.code() == Code::AccessDenied && self.has_lock().await? => {
                     return Err(self.hidden_locks());

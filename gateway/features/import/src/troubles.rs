@@ -174,12 +174,8 @@ async fn serves_other_key(store: &Store, specification: &Specification, failing:
 
 async fn serves(store: &Store, bucket: &str, key: &str) -> bool {
     let object = Ask::get_object(bucket, key, &[]);
-    let first_byte = Ask {
-        headers: &[("range", "bytes=0-0")],
-        ..object
-    };
     if store
-        .document(first_byte)
+        .read_first_byte(object)
         .await
         .is_err_and(|error| may_pass(&error))
     {

@@ -32,6 +32,7 @@ use cairn_identity::sts::{ConfirmedToken, ConsoleSession, PERSON_DURATION_MAX, R
 use cairn_policy::split_issuer;
 use cairn_remote::identity_providers::Discovery;
 use cairn_remote::identity_providers::fetch::{FetchError, Form, describe_error};
+use cairn_s3::client::writes::element;
 use cairn_s3::sigv4::Credentials;
 use cairn_s3::{Query, Timestamp, uri, xml};
 use cairn_world::Entropy;
@@ -585,13 +586,10 @@ async fn assume(
 
 /// Says why STS has refused the token, first for the user and then for an administrator.
 fn refusal(provider: &ProviderSettings, error: &str) -> String {
-    let element = |name: &str| {
-        let (_, rest) = error.split_once(&format!("<{name}>"))?;
-        Some(rest.split_once('<')?.0)
-    };
     let ProviderSettings { role, client, .. } = provider;
-    let reason = element("Message").unwrap_or("STS has refused the token");
-    match (element("Code"), role) {
+    let message = element(error.as_bytes(), "Message");
+    let reason = message.as_deref().unwrap_or("STS has refused the token");
+    match (element(error.as_bytes(), "Code").as_deref(), role) {
         (Some("AccessDenied"), None) => reason.to_owned(),
         (_, None) => format!(
             "This store does not accept the sign-in of your organisation: {reason} (client ID {client})."

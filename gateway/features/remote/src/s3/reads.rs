@@ -93,6 +93,14 @@ impl Store {
         Ok(self.document_with_headers(ask).await?.body)
     }
 
+    /// Checks that the download of an object works. Fails as [`Store::ask`] does.
+    #[boxed]
+    pub async fn read_first_byte(&self, object: Ask<'_>) -> Result<(), S3Error> {
+        let headers = &[("range", "bytes=0-0")];
+        let mut response = self.ask(Ask { headers, ..object }).await?;
+        self.read_body(&mut response).await.map(drop)
+    }
+
     /// As [`Store::document`].
     #[boxed]
     pub async fn document_with_headers(&self, ask: Ask<'_>) -> Result<Answer, S3Error> {
