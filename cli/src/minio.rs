@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use cairn_declarations::buckets;
+use cairn_dirs::credentials::Credentials;
 use cairn_gateway::BaseUrl;
 use cairn_host::text;
 use cairn_model::typed;
@@ -149,7 +150,9 @@ fn reads_identity() -> Result<bool, Fatal> {
 
 /// Whether MinIO's settings for access and protection are meant for this server.
 pub(crate) fn is_replaced_by(server: &ServerArgs) -> bool {
-    server.from_minio || matches!(reads_variables(), Ok(true))
+    server.from_minio
+        || matches!(reads_variables(), Ok(true))
+        || server.dirs.iter().all(|dir| Credentials::follow_minio(dir))
 }
 
 /// Returns what the operator can do, if a process that replaces no MinIO ignores a protective variable of MinIO.

@@ -183,7 +183,7 @@ const GROUPS: [Group; 7] = [
     },
     Group {
         title: "MinIO's restrictions",
-        introduction: "These variables count with `CAIRN_MINIO_VARIABLES` or `--from-minio`. A takeover also reads their stored values, which the variables override. A feature that is off has no effect.",
+        introduction: "These variables count with `CAIRN_MINIO_VARIABLES` or `--from-minio`, and if MinIO's variables set the root credentials. A takeover also reads their stored values, which the variables override. A feature that is off has no effect.",
         variables: &[
             ("MINIO_BROWSER", "If `off`, there is no console."),
             ("MINIO_KMS_AUTO_ENCRYPTION", "If `on`, sets `--encrypt`."),

@@ -1,5 +1,6 @@
 //! The operations of S3 on objects that transfers need.
 
+use cairn_objects::digest::{etag_digest, multipart_etag};
 use cairn_s3::api::CompletedPart;
 use cairn_s3::client::writes;
 use serde::Deserialize;
@@ -230,6 +231,7 @@ impl TransferRun<'_> {
 /// A multipart upload, which is aborted unless it is completed.
 pub(crate) struct MultipartUpload<'a> {
     run: &'a TransferRun<'a>,
+    object: ObjectName,
     path: String,
     is_complete: bool,
 }
@@ -247,6 +249,7 @@ impl<'a> MultipartUpload<'a> {
         let id = id.ok_or_else(|| TransferError::new("the answer", "it lacks the upload ID"))?;
         Ok(Self {
             run,
+            object: object.clone(),
             path: format!("{}?uploadId={}", object.path(), escaped(&id)),
             is_complete: false,
         })
@@ -270,9 +273,22 @@ impl<'a> MultipartUpload<'a> {
         let answer = self
             .run
             .make_object("POST", &self.path, &headers, &document)?;
-        let etag = written_etag(&answer, "CompleteMultipartUploadResult")?;
+        let etag = match written_etag(&answer, "CompleteMultipartUploadResult") {
+            // An earlier attempt can have completed the upload, although its response was lost.
+            Err(error) if error.what == "NoSuchUpload" => self.completed_etag(etags).ok_or(error),
+            written => written,
+        }?;
         self.is_complete = true;
         Ok(etag)
+    }
+
+    /// Returns the ETag of the object, if the object consists of the parts with these ETags.
+    fn completed_etag(&self, etags: &[String]) -> Option<String> {
+        let digests = etags.iter().map(|etag| etag_digest(etag.trim_matches('"')));
+        let expected = multipart_etag(&digests.collect::<Option<Vec<_>>>()?);
+        let (path, headers) = (self.object.path(), self.run.wanted.key_headers());
+        let found = self.run.store.send("HEAD", &path, &headers, &[]).ok()?;
+        found.etag().ok().filter(|etag| *etag == expected)
     }
 }
 

@@ -150,7 +150,11 @@ fn narrowing(
     ) else {
         return Ok(None);
     };
-    let Some(narrowed) = anonymous::narrowed(&policy.text, name, level) else {
+    let own = declared.settings.iter().find_map(|setting| match setting {
+        Setting::BucketPolicy(own) => Some(own.text.as_str()),
+        _ => None,
+    });
+    let Some(narrowed) = anonymous::narrowed(&policy.text, own, name, level) else {
         return Ok(None);
     };
     let Some(text) = narrowed.text else {
@@ -202,6 +206,8 @@ pub(crate) const BLOCK_PUBLIC_ACCESS: &str = "defaults.block_public_access";
 
 #[cfg(test)]
 mod tests {
+    use cairn_policy::AnonymousLevel;
+
     use super::*;
 
     #[test]
@@ -214,6 +220,17 @@ mod tests {
         std::fs::remove_dir(dir.path().join(".minio.sys")).unwrap();
         assert_eq!(take_folders(dir.path()), [parse_name("photos").unwrap()]);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 3);
+    }
+
+    #[test]
+    fn a_start_also_lowers_the_access_that_mc_has_given() {
+        let grant = r#"{"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::media/*"]}"#;
+        let policy = format!(r#"{{"Version": "2012-10-17", "Statement": [{grant}]}}"#);
+        let narrowed = |declared, level| anonymous::narrowed(&policy, declared, "media", level);
+        let (none, read) = (AnonymousLevel::None, AnonymousLevel::Read);
+        assert_eq!(narrowed(None, none).unwrap().text, None);
+        assert!(narrowed(None, read).is_none());
+        assert!(narrowed(Some(&policy), none).is_none());
     }
 
     #[test]

@@ -128,6 +128,13 @@ impl Credentials {
             .transpose()
     }
 
+    /// Whether the store in `dir`, which can be new, takes its root credentials from the variables of MinIO.
+    pub fn follow_minio(dir: &Path) -> bool {
+        variables::of_minio().is_some()
+            && matches!(OF_CAIRN.read_unchecked(), Ok(None))
+            && KeySource::of_directory(dir) != KeySource::Other
+    }
+
     /// Whether the variables of Cairn or of MinIO give a new store its root credentials.
     pub fn are_in_environment() -> Result<bool, Fatal> {
         for names in [OF_CAIRN].into_iter().chain(variables::of_minio()) {

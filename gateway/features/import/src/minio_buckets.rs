@@ -72,7 +72,7 @@ impl PolicyMeaning {
         }
         let message = format!(
             "The bucket came from MinIO, where a bucket policy applies only to anonymous requests. As AWS reads this policy, it \
-             would also apply to users, and it is not the imported policy. To switch the bucket to AWS's meaning, run \
+             would also apply to users, and it is not the imported policy. If MinIO has this policy, repeat the import first. To switch the bucket to AWS's meaning, run \
              `cairn anonymous set keep s3://{bucket} --aws-policies`, and set the policy again. To keep a statement for anonymous \
              requests, give it the condition StringEquals aws:PrincipalType = Anonymous."
         );

@@ -101,12 +101,29 @@ pub fn with_level(
     Ok(LevelledPolicy { text, removed })
 }
 
-/// Lowers the generated statements of a policy to `level`. Returns `None` unless they allow more than that level.
+/// Lowers the statements of levels in a policy to `level`, also those of mc unless they are in the `declared` policy. Returns
+/// `None` unless they allow more than that level.
 pub(super) fn narrowed(
     policy: &str,
+    declared: Option<&str>,
     bucket: &str,
     level: AnonymousLevel,
 ) -> Option<LevelledPolicy> {
+    let read = |text: &str| -> Option<Map<String, Value>> {
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).ok()
+    };
+    let mut document = read(policy)?;
+    let declared = list(declared.and_then(read).unwrap_or_default().get("Statement"));
+    let mut statements = list(document.get("Statement"));
+    for statement in &mut statements {
+        let plain = without_anonymous_condition(statement);
+        if is_like_mc(&plain, bucket) && !declared.contains(&plain) {
+            let members = statement.as_object_mut()?;
+            members.insert("Sid".to_owned(), SID_PREFIX.into());
+        }
+    }
+    document.insert("Statement".to_owned(), statements.into());
+    let policy = &Value::Object(document).to_string();
     let parsed = Policy::parse(policy, Place::Bucket(bucket)).ok()?;
     let access = AnonymousAccess::of(bucket, Some(&parsed), None, PublicAccessBlock::default());
     let is_wider = access.grants.iter().any(|grant| {

@@ -253,7 +253,8 @@ pub(super) fn string_to_sign(canonical: &[u8], presented: &Presented<'_>) -> Vec
 }
 
 /// Checks that `host` and every `x-amz-*` and `x-cairn-*` header are signed. Headers from the query are
-/// signed as part of it. The payload hash is part of the canonical request anyway, and [`CLOUDFRONT_ID`] has no effect.
+/// signed as part of it. The payload hash is part of the canonical request anyway, and [`CLOUDFRONT_ID`] and empty
+/// options have no effect.
 fn check_coverage(head: &Head, signed: &[&str]) -> Result<(), S3Error> {
     let must = |name: &HeaderName| {
         let name_text = name.as_str();
@@ -268,6 +269,7 @@ fn check_coverage(head: &Head, signed: &[&str]) -> Result<(), S3Error> {
         .map(HeaderName::as_str)
         .chain([HOST.as_str()])
         .filter(|name| !signed.contains(name))
+        .filter(|name| *name == HOST || !matches!(head.header(name), Ok(None)))
         .collect();
     if unsigned.is_empty() {
         return Ok(());
