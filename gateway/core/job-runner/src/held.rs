@@ -22,6 +22,7 @@ use super::kind::{Interim, Kind, Next, SharedWork, Step, Tally};
 use super::manage::clean_up;
 use super::metrics::Metrics;
 use super::pace::Pace;
+use super::places::Places;
 use super::progress::{self, Heartbeat, Order, Progress};
 use super::rates::RateMeter;
 use super::report::{self, Report};
@@ -33,6 +34,7 @@ pub(super) struct Held<'a> {
     pub(super) service: &'a Arc<Service>,
     pub(super) kind: &'a dyn Kind,
     pub(super) metrics: &'a Metrics,
+    pub(super) places: &'a Places,
     pub(super) name: String,
     pub(super) submitted: Timestamp,
     pub(super) order: Order,
@@ -506,7 +508,13 @@ impl Held<'_> {
             error.to_string()
         });
         self.troubles += 1;
-        self.wait(pause).await
+        // The cause can last until somebody acts, so other jobs get the place during a long pause.
+        let had_place = pause > tuning::JOBS_EVERY && self.places.free(&self.name);
+        let mut goes_on = self.wait(pause).await;
+        while goes_on && had_place && !self.places.take(&self.name) {
+            goes_on = self.wait(tuning::JOB_LOOKS).await;
+        }
+        goes_on
     }
 
     /// Waits between two steps. Returns whether the job goes on here.

@@ -27,6 +27,7 @@ mod manage;
 mod metrics;
 mod pace;
 mod pages;
+mod places;
 mod progress;
 mod rates;
 mod report;

@@ -1,6 +1,6 @@
 //! Finds the jobs that no gateway works on, and works on them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use super::held::{Held, Tenure};
 use super::kind::{AfterRest, Kind};
 use super::metrics::Metrics;
+use super::places::Places;
 use super::progress::{self, Order, Progress};
 use super::rates::RateMeter;
 use super::report::Report;
@@ -38,8 +39,9 @@ pub(super) struct Known {
 pub struct Jobs {
     pub(super) service: Arc<Service>,
     kinds: BTreeMap<&'static str, Known>,
-    /// The names of the jobs, and whether each counts towards the limit of submitted jobs.
-    active: Mutex<BTreeMap<String, bool>>,
+    /// The names of the jobs that this gateway holds.
+    active: Mutex<BTreeSet<String>>,
+    places: Places,
     /// When this gateway asks again whether a job whose rest has ended has work.
     waiting: Mutex<BTreeMap<String, Duration>>,
     /// Notified when this gateway has submitted or resumed a job.
@@ -68,6 +70,7 @@ impl Jobs {
             service,
             kinds: kinds.into_iter().map(known).collect(),
             active: Mutex::default(),
+            places: Places::default(),
             waiting: Mutex::default(),
             news: Notify::new(),
             stop: watch::Sender::new(false),
@@ -99,7 +102,7 @@ impl Jobs {
             .map(|kind| kind.name())
     }
 
-    fn active(&self) -> MutexGuard<'_, BTreeMap<String, bool>> {
+    fn active(&self) -> MutexGuard<'_, BTreeSet<String>> {
         lock(&self.active)
     }
 
@@ -108,20 +111,17 @@ impl Jobs {
     fn begin(&self, job: &wire::Job) -> Option<Tenure> {
         let kind = self.kind(&job.kind)?.kind.as_ref();
         let mut active = self.active();
-        if active.contains_key(&job.name) {
+        if active.contains(&job.name) {
             return None;
         }
-        let is_counted = kind.waits_for_other_jobs();
-        let counted = active.values().filter(|is_counted| **is_counted);
-        let has_place = !is_counted || counted.count() < tuning::JOBS_AT_ONCE;
-        let tenure = if has_place {
+        let tenure = if !kind.waits_for_other_jobs() || self.places.take(&job.name) {
             Tenure::UntilEnd
         } else if awaits_urgent_start(kind, job) {
             Tenure::FirstStep
         } else {
             return None;
         };
-        active.insert(job.name.clone(), is_counted && has_place);
+        active.insert(job.name.clone());
         Some(tenure)
     }
 
@@ -316,6 +316,7 @@ impl Jobs {
                 }
             }
         }
+        self.places.free(&job.name);
         self.active().remove(&job.name);
     }
 
@@ -356,6 +357,7 @@ impl Jobs {
             service: &self.service,
             kind: known.kind.as_ref(),
             metrics: &known.metrics,
+            places: &self.places,
             name: job.name,
             submitted: Timestamp::from_millis(job.submitted_ms),
             order,

@@ -54,6 +54,26 @@ async fn a_job_waits_and_says_why_while_no_download_succeeds() {
 }
 
 #[tokio::test]
+async fn jobs_that_wait_for_their_source_let_other_jobs_pass() {
+    let site = site();
+    let (broken, sound) = (
+        OldBucket::start(&["a"], false).await,
+        OldBucket::start(&["a"], false).await,
+    );
+    broken.refuse("GET /photos/a", 503, usize::MAX);
+    for name in ["first", "second", "third", "fourth"] {
+        let mut job: Value = serde_json::from_str(&document(&broken, name, false, "skip")).unwrap();
+        job["specification"]["to"] = name.into();
+        call(&site, Method::POST, "/v1/jobs", &job.to_string()).await;
+    }
+    let working = work(&site);
+    job_with(&site, "fourth", "status 503").await;
+    submit(&site, &sound, false).await;
+    job_with(&site, "job", r#""done""#).await;
+    working.abort();
+}
+
+#[tokio::test]
 async fn a_key_that_keeps_failing_is_listed_and_a_later_import_completes_it() {
     let (site, old) = (site(), OldBucket::start(&["b"], true).await);
     old.add("a", &[("a", 1_000), ("bb", 2_000), ("ccc", 3_000)]);
