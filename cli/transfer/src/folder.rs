@@ -324,11 +324,18 @@ impl<'a> FolderCopy<'a> {
                 1
             }
         };
-        for threads in [REQUESTS_MAX, WORKERS, 1] {
-            let group = sizes
-                .iter()
-                .filter(|(_, size)| threads_for(**size) == threads);
-            workers::map_on(threads, group.map(|(name, _)| name), copy)?;
+        // Files that replace longer objects come first, because the other files may need that part of a quota.
+        let (shrinking, others): (Vec<_>, Vec<_>) = sizes.iter().partition(|(name, size)| {
+            let listed = self.objects.get(*name);
+            listed.is_some_and(|listed| listed.size > **size)
+        });
+        for files in [shrinking, others] {
+            for threads in [REQUESTS_MAX, WORKERS, 1] {
+                let group = files
+                    .iter()
+                    .filter(|(_, size)| threads_for(**size) == threads);
+                workers::map_on(threads, group.map(|(name, _)| *name), copy)?;
+            }
         }
         if !self.run.is_dry
             && let Err(error) = self.equal.save()

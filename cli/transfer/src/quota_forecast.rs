@@ -94,7 +94,7 @@ impl<'a> QuotaForecast<'a> {
             }
             if quota.is_exceeded_by(writes.growth) {
                 output.note(&format!(
-                    "some uploads can exceed the quota of the {holder} until others have replaced longer objects. If they fail, a second run copies them"
+                    "the uploads fit into the quota of the {holder} only after some have replaced longer objects. If others fail, a second run copies them"
                 ));
             }
         }
