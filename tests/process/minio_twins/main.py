@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 import workload
 from judge import Judge
-from s3 import ROOT, Request
+from s3 import ROOT, SECRET, Request
 from servers import Cairn, Minio, Relay, common_parser, flip_last_bytes, wait_until
 from workload import BUCKETS, HELD, STABLE
 
@@ -23,6 +23,9 @@ class Move:
         self.twin = Minio(options.minio, options.mc, options.dir / "twin", twin_port)
         folder = self.source.folder if options.way == "takeover" else options.dir / "store"
         self.cairn = Cairn(options.begun_by or options.cairn, folder, cairn_port)
+        if options.way != "takeover":
+            # With MinIO's root variables, the store would have its origins already.
+            self.cairn.variables |= {"CAIRN_ROOT_ACCESS_KEY": ROOT, "CAIRN_ROOT_SECRET_KEY": SECRET}
         self.cairn.shift_clock(options.clock, options.seed)
         self.judge = Judge(self.cairn, self.twin, is_live=options.way != "two-passes")
         self.has_foreign_rule = self.judge.is_live and not options.begun_by

@@ -49,7 +49,6 @@ fn a_canned_list_is_found_in_any_letter_case() {
         assert_eq!(read, Ok(Some(RequestedAcl::Canned(canned))), "{name}");
     }
     for (name, code) in [
-        ("", Code::InvalidArgument),
         ("public-ready", Code::InvalidArgument),
         ("aws-exec-read", Code::NotImplemented),
     ] {

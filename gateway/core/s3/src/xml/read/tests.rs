@@ -121,13 +121,13 @@ fn a_refusal_says_where_and_what_was_expected() {
         (
             "<Outer>\n <Invented/>\n</Outer>",
             "line 2, column 2",
-            "`Root`, `Note`",
+            "`Root` or `Note`",
         ),
         // The first key is allowed. serde detects the error only after the second `Root`.
         (
             "<Outer><Root><Key>é</Key></Root><Key>a</Key><Root/></Outer>",
             "line 1, column 33",
-            "`Root`, `Note`",
+            "`Root` or `Note`",
         ),
         (
             "<Outer>\n<!DOCTYPE a></Outer>",
