@@ -22,7 +22,12 @@ const MISSING_KEY: &str = "KMS.NotFoundException";
 const NOT_HERE: [&str; 2] = ["NoSuchBucket", "InvalidBucketName"];
 
 /// The codes with which the source's refusal of new keys is reported.
-const WRONG_KEYS: [&str; 3] = ["AccessDenied", "ExpiredToken", "InvalidArgument"];
+const WRONG_KEYS: [&str; 4] = [
+    "AccessDenied",
+    "ExpiredToken",
+    "InvalidArgument",
+    "InvalidSecurity",
+];
 
 /// The kind of job that `--delete` submits.
 const DELETION: &str = "import-delete";

@@ -48,6 +48,9 @@ impl Retry {
             // The endpoint can be a web server, and a conflict can last as long as an import.
             200..300 if failure.code.is_empty() => Self::Briefly(None),
             409 => Self::Briefly(None),
+            // A wrong clock and a firewall's refusal usually last, so the user has to learn of them soon.
+            _ if failure.is_clock_skew() => Self::Briefly(None),
+            401 | 403 if failure.code.is_empty() => Self::Briefly(None),
             _ => Self::Patiently,
         }
     }

@@ -275,11 +275,9 @@ impl State {
         }
         let target = line.split(' ').nth(1).unwrap();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        if path.starts_with("/minio/admin/") {
-            return match self.settings.get("quota") {
-                Some(quota) => (200, quota.clone()).into(),
-                None => (404, String::new()).into(),
-            };
+        if path.starts_with("/minio/admin/") || path == "/v1/buckets/photos/usage" {
+            let quota = self.settings.get("quota").map_or("{}", String::as_str);
+            return (200, quota.to_owned()).into();
         }
         match path.strip_prefix("/photos/") {
             Some(key) => self.object(key, query, head),

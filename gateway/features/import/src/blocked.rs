@@ -99,11 +99,9 @@ impl Import {
             )),
         };
         // An idle job does not notice that its source is gone.
-        let specification = Specification::stored(&job.specification).ok()?;
         self.check_source(service, &job.name)
             .await
             .err()
-            .map(|error| specification.wait_for_new_keys(None, error))
             .map(|error| error.message().to_owned())
             .or(known)
     }
@@ -113,7 +111,9 @@ impl Import {
             return Ok(());
         };
         live.submitter()?;
-        live.store.check(&live.from).await
+        let specification = Specification::stored(&live.specification)?;
+        let checked = live.store.check(&live.from).await;
+        checked.map_err(|error| specification.ask_for_new_keys(&live.store, None, error))
     }
 }
 

@@ -530,7 +530,7 @@ impl Kind for Compare {
             Purpose::Compare => None,
             Purpose::Delete => withdrawn::refusal(&record, &specification, &store)
                 .await
-                .map_err(|error| specification.wait_for_new_keys(Some(option), error))?,
+                .map_err(|error| specification.ask_for_new_keys(&store, Some(option), error))?,
         };
         let step = Arc::new(Comparison {
             retention_clock: work.service.retention_clock(access.bucket()).await?,
@@ -552,7 +552,10 @@ impl Kind for Compare {
         self.import.troubles.wait(work.name).await;
         let done = self.work_on(work, &step).await;
         let done = self.import.troubles.end_step(work.name, &step.store, done);
-        done.map_err(|error| step.specification.wait_for_new_keys(Some(option), error))
+        done.map_err(|error| {
+            step.specification
+                .ask_for_new_keys(&step.store, Some(option), error)
+        })
     }
 }
 

@@ -194,10 +194,7 @@ async fn buckets_of_cairn(store: &Store, listed: &[String]) -> Result<Option<Vec
     for _ in 0..PAGES_MAX {
         let query = [("after", after.as_str())];
         let ask = Ask::get_object("v1", "buckets", &query);
-        let document = match store.document(ask).await {
-            Err(error) if may_pass(&error) => return Err(error),
-            document => document.unwrap_or_default(),
-        };
+        let document = store.admin_document(ask).await?;
         let Ok(UsagePage { usages, next }) = serde_json::from_slice(&document) else {
             break;
         };

@@ -830,7 +830,11 @@ impl Kind for Import {
         self.troubles.wait(work.name).await;
         let step = self.work_on(work, &shared).await;
         let step = self.troubles.end_step(work.name, &shared.store, step);
-        step.map_err(|error| shared.specification.wait_for_new_keys(None, error))
+        step.map_err(|error| {
+            shared
+                .specification
+                .ask_for_new_keys(&shared.store, None, error)
+        })
     }
 
     async fn clean_up(&self, service: &Service, job: &CancelledJob<'_>) -> Result<(), S3Error> {

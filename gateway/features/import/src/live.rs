@@ -36,7 +36,7 @@ pub(super) struct Live {
     /// It is kept while the job exists: it has open connections, and knows how the other store sorts.
     pub(super) store: Arc<Store>,
     /// What the store was made of.
-    specification: Value,
+    pub(super) specification: Value,
     secret: Bytes,
     /// The bucket in the other store.
     pub(super) from: String,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_identity::ForeignKeys;
+use cairn_remote::s3::Store;
 use cairn_s3::{Code, S3Error};
 use cairn_service::Service;
 
@@ -15,23 +16,39 @@ impl Specification {
         ForeignKeys::new(secret_key, self.session_token.as_deref())
     }
 
-    /// Makes the job runner wait after the credentials have expired, and names the command that renews them. `mode` is the
-    /// option of a job that is no import.
-    pub(crate) fn wait_for_new_keys(&self, mode: Option<&str>, error: S3Error) -> S3Error {
-        if error.code() != Code::ExpiredToken {
-            return error;
-        }
+    /// Names the command that gives the job new credentials, if the source rejects the old ones. The job waits if they have
+    /// expired, or if clients depend on it. `mode` is the option of a job that is no import.
+    pub(crate) fn ask_for_new_keys(
+        &self,
+        store: &Store,
+        mode: Option<&str>,
+        error: S3Error,
+    ) -> S3Error {
+        let is_temporary = store.session_token().is_some();
+        let cause = match error.code() {
+            Code::ExpiredToken => "The source's temporary credentials have expired",
+            Code::AccessDenied | Code::InvalidSecurity
+                if is_temporary && error.is_of_other_store() =>
+            {
+                "The source's temporary credentials may have been revoked, or lack a permission"
+            }
+            Code::InvalidSecurity => "The source no longer accepts the job's keys",
+            _ => return error,
+        };
         let command = self.command();
         let mut words = vec![command.as_str()];
         words.extend(mode.or(self.live.then_some("--live")));
         words.extend(self.restore_deleted.then_some("--restore-deleted"));
         let message = format!(
-            "The source's temporary credentials have expired. Set new credentials in CAIRN_SOURCE_ACCESS_KEY, \
-             CAIRN_SOURCE_SECRET_KEY and CAIRN_SOURCE_SESSION_TOKEN, and run `{}` to continue the job. {}",
+            "{cause}. Set new credentials in CAIRN_SOURCE_ACCESS_KEY, \
+             CAIRN_SOURCE_SECRET_KEY and, if they are temporary, CAIRN_SOURCE_SESSION_TOKEN, and run `{}` to continue the job. {}",
             words.join(" "),
             error.message()
         );
-        S3Error::because(Code::ServiceUnavailable, message)
+        if self.live || error.code() == Code::ExpiredToken {
+            return S3Error::because(Code::ServiceUnavailable, message);
+        }
+        S3Error::because(error.code(), message)
     }
 }
 

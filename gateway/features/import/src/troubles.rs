@@ -32,9 +32,10 @@ static OBJECT_QUERIES: [(&str, &str); 6] = [
     ("legal-hold", ""),
 ];
 
-/// Returns whether an error says nothing about the request: the cause is temporary, or the credentials have expired.
+/// Returns whether an error says nothing about the request: the cause is temporary, or the source rejects the credentials.
 pub(crate) fn may_pass(error: &S3Error) -> bool {
-    error.code() == Code::ExpiredToken || (error.status() >= 500 && error.status() != 501)
+    matches!(error.code(), Code::ExpiredToken | Code::InvalidSecurity)
+        || (error.status() >= 500 && error.status() != 501)
 }
 
 fn is_source_busy(error: &S3Error) -> bool {

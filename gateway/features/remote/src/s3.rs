@@ -230,9 +230,12 @@ impl Store {
         self
     }
 
-    /// Whether the requests carry a session token.
-    pub fn has_session_token(&self) -> bool {
-        self.credentials.session_token.is_some()
+    /// Returns the session token that the requests carry.
+    pub fn session_token(&self) -> Option<SecretKey> {
+        self.credentials
+            .session_token
+            .as_deref()
+            .map(SecretKey::new)
     }
 
     /// Returns whether the store is the volume of a MinIO, or has identified itself as MinIO in a response so far.
@@ -280,7 +283,7 @@ impl Store {
         match read.await? {
             Ok(answer) => Ok(Some(answer.body)),
             Err(failure) if failure.is_absence() || failure.is_unsupported() => Ok(None),
-            Err(failure) => Err(error_of(&failure)),
+            Err(failure) => Err(self.unless_revoked(bucket, error_of(&failure)).await),
         }
     }
 
@@ -294,30 +297,49 @@ impl Store {
             let document = self.setting(bucket, "quota").await?;
             return Ok(document.as_deref().and_then(quota));
         }
-        let permission = match self.software(Some(bucket)).await? {
-            Some(Software::Minio) => "admin:GetBucketQuota",
-            Some(Software::Cairn) => "cairn:ReadUsage",
+        let (query, usage) = ([("bucket", bucket)], format!("buckets/{bucket}/usage"));
+        let (ask, permission) = match self.software(Some(bucket)).await? {
+            Some(Software::Minio) => (
+                Ask::get_object("minio", "admin/v3/get-bucket-quota", &query),
+                "admin:GetBucketQuota",
+            ),
+            // Cairn refuses the temporary credentials of users on MinIO's routes.
+            Some(Software::Cairn) => (Ask::get_object("v1", &usage, &[]), "cairn:ReadUsage"),
             None => return Ok(None),
         };
-        let query = [("bucket", bucket)];
-        let ask = Ask::get_object("minio", "admin/v3/get-bucket-quota", &query);
         match self.document_or_failure(ask).await? {
             Ok(answer) => Ok(quota(&answer.body)),
             Err(failure) if failure.code == NO_QUOTA || failure.is_unsupported() => Ok(None),
-            Err(failure) if failure.kind == FailureKind::Expired => Err(error_of(&failure)),
-            // A proxy that hides the admin API does so for good.
             Err(failure)
-                if matches!(failure.status, 403 | 404)
-                    && failure.kind != FailureKind::Throttled =>
+                if reads::is_withheld(&failure) && matches!(failure.status, 401 | 403 | 404) =>
             {
+                self.confirm_access(bucket).await?;
                 let message = format!(
-                    "The key for the old store may not read quotas ({permission}), or a proxy hides them. If the bucket has \
-                     one, set it here with `cairn admin bucket quota`."
+                    "The key for the old store may not read quotas, or a proxy hides them. Allow it {permission} on the bucket. \
+                     Otherwise set any quota with `cairn admin bucket quota`, and accept this entry."
                 );
                 Err(S3Error::because(Code::AccessDenied, message))
             }
             Err(failure) => Err(error_of(&failure)),
         }
+    }
+
+    /// Checks that the keys still list the bucket, as they did when their job was submitted.
+    async fn confirm_access(&self, bucket: &str) -> Result<(), S3Error> {
+        self.check(bucket)
+            .await
+            .map_err(|error| match error.code() {
+                Code::AccessDenied => fault(Code::InvalidSecurity, error.message().to_owned()),
+                _ => error,
+            })
+    }
+
+    /// Tells the denial of an object or a setting from revoked temporary credentials, for which MinIO uses the same code.
+    async fn unless_revoked(&self, bucket: &str, error: S3Error) -> S3Error {
+        if error.code() != Code::AccessDenied || self.session_token().is_none() {
+            return error;
+        }
+        self.confirm_access(bucket).await.err().unwrap_or(error)
     }
 
     /// Asks for an object, or for a part of it. Only a HEAD is repeated, because a transfer has retries of its own.
@@ -356,7 +378,8 @@ impl Store {
             outcome.map_err(|failure| error_of(&failure))?
         };
         if !response.status().is_success() {
-            return Err(of_version(refusal(&response)));
+            let error = of_version(refusal(&response));
+            return Err(self.unless_revoked(bucket, error).await);
         }
         if !answer::describes_object(response.headers()) {
             return Err(unavailable("its response is not an object"));
@@ -374,7 +397,10 @@ impl Store {
         let id = version.version_id.as_deref().map(|id| ("versionId", id));
         let query: Vec<(&str, &str)> = [("tagging", "")].into_iter().chain(id).collect();
         let outcome = self.object_document(Ask::get_object(bucket, &version.key, &query));
-        outcome.await?.map_err(|failure| error_of(&failure))
+        match outcome.await? {
+            Ok(document) => Ok(document),
+            Err(failure) => Err(self.unless_revoked(bucket, error_of(&failure)).await),
+        }
     }
 
     /// Checks that the store lists a bucket.
@@ -424,10 +450,12 @@ pub fn thumbprint(text: &str) -> Result<String, S3Error> {
     }
 }
 
-/// Parses the answer of MinIO to the question for a quota.
+/// Parses the answer of MinIO or Cairn to the question for a quota.
 fn quota(document: &[u8]) -> Option<u64> {
     let document: serde_json::Value = serde_json::from_slice(document).ok()?;
-    document.get("quota")?.as_u64().filter(|bytes| *bytes != 0)
+    let quota = document.get("quota")?;
+    let bytes = quota.get("bytes").unwrap_or(quota).as_u64();
+    bytes.filter(|bytes| *bytes != 0)
 }
 
 /// Returns for how long a store that is too busy asks to wait: a number of seconds, or a point in time.
@@ -453,6 +481,8 @@ pub fn of_version(error: S3Error) -> S3Error {
 fn error_of(failure: &Failure) -> S3Error {
     let code = match (failure.kind, failure.status) {
         (FailureKind::Expired, _) => Code::ExpiredToken,
+        // A client would take `InvalidAccessKeyId` for a refusal of its own key.
+        (FailureKind::Unauthenticated, _) => Code::InvalidSecurity,
         (FailureKind::Refused, _) if failure.code == Code::InvalidObjectState.as_str() => {
             Code::InvalidObjectState
         }
@@ -535,6 +565,8 @@ mod tests {
         let set = br#"{"quota":1073741824,"size":0,"rate":0,"requests":0,"quotatype":"hard"}"#;
         assert_eq!(quota(set), Some(1 << 30));
         assert_eq!(quota(br#"{"quota":0,"size":0}"#), None);
+        assert_eq!(quota(br#"{"quota":{"bytes":7,"versions":1}}"#), Some(7));
+        assert_eq!(quota(br#"{"quota":{"bytes":null}}"#), None);
         assert_eq!(quota(b"<html>"), None);
     }
 

@@ -92,7 +92,7 @@ impl CopyFault {
             FailureKind::Refused if *status < 300 || OF_THE_UPLOAD.contains(&code.as_str()) => {
                 FaultKind::Passing
             }
-            FailureKind::Refused => FaultKind::Refused,
+            FailureKind::Refused | FailureKind::Unauthenticated => FaultKind::Refused,
         };
         let is_misleading = failure.kind != FailureKind::Refused && matches!(status, 400 | 404);
         let message = format!("The destination answered with the status {status}. {message}");
@@ -146,6 +146,7 @@ mod tests {
             (200, "InternalError", FaultKind::Passing),
             (400, "RequestTimeout", FaultKind::Passing),
             (404, "NoSuchUpload", FaultKind::Passing),
+            (403, "RequestTimeTooSkewed", FaultKind::Passing),
             (403, "AccessDenied", FaultKind::Refused),
             (501, "NotImplemented", FaultKind::Refused),
             (301, "PermanentRedirect", FaultKind::Refused),

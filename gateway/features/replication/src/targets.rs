@@ -12,6 +12,7 @@ use cairn_identity::ForeignKeys;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, SecretKey};
 use cairn_remote::s3::{Address, Call, Store, thumbprint};
+use cairn_s3::client::FailureKind;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
@@ -25,14 +26,6 @@ use crate::{Replicator, tuning};
 
 /// The lowest bandwidth limit. Stores close the connections of slower senders.
 const BANDWIDTH_MIN: u64 = 16 << 10;
-/// The refusals that show wrong credentials. Any other one is about a permission that replication does not need.
-const WRONG_KEYS: [&str; 5] = [
-    "AuthorizationHeaderMalformed",
-    "ExpiredToken",
-    "InvalidAccessKeyId",
-    "RequestTimeTooSkewed",
-    "SignatureDoesNotMatch",
-];
 
 /// The stored form of a target, without its secret key. The fields are those of [`ReplicationTarget`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -300,8 +293,13 @@ impl Replicator {
         if let Some(failure) = answer.failure().filter(|one| one.kind.is_temporary()) {
             return Err(TargetError::Invalid(format!("the store {failure}")));
         }
-        let refusal = CopyFault::of_failure(&answer.refusal());
-        if WRONG_KEYS.contains(&refusal.code.as_str()) {
+        // Any other refusal is about a permission that replication does not need.
+        let failure = answer.refusal();
+        if matches!(
+            failure.kind,
+            FailureKind::Expired | FailureKind::Unauthenticated
+        ) {
+            let refusal = CopyFault::of_failure(&failure);
             return Err(TargetError::Invalid(format!(
                 "the store does not accept the keys. {refusal}"
             )));

@@ -268,7 +268,7 @@ impl Bucket {
             status: head.status,
             headers: head.headers,
             body: bytes.freeze(),
-            had_session_token: self.store.has_session_token(),
+            session_token: self.store.session_token(),
         })
     }
 

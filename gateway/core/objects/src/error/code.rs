@@ -94,6 +94,7 @@ codes! {
     InvalidRequest 400 "Invalid Request";
     InvalidRetentionPeriod 400 "The retention period must be a positive number of days or years.";
     InvalidS3DestinationBucket 400 "The destination bucket is not valid.";
+    InvalidSecurity 403 "The provided security credentials are not valid.";
     InvalidStorageClass 400 "The storage class you specified is not valid";
     InvalidTag 400 "The tag provided was not a valid tag.";
     InvalidTargetBucketForLogging 400 "The target bucket for logging does not exist, is not owned by you, or does not have the appropriate grants for the log-delivery group.";

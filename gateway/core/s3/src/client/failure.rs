@@ -11,6 +11,7 @@ use quick_xml::reader::Reader;
 use serde_json::Value;
 
 use super::details::field;
+use crate::uri;
 
 /// The maximum number of characters that are quoted from the error of another store.
 const QUOTED_LEN_MAX: usize = 400;
@@ -40,6 +41,23 @@ const TEMPORARY: [&str; 8] = [
     "RequestTimeout",
     "RequestTimeoutException",
     "ServiceUnavailable",
+];
+/// The codes for a request whose time differs too much from the store's clock.
+const WRONG_TIME: [&str; 3] = [
+    "RequestExpired",
+    "RequestInTheFuture",
+    "RequestTimeTooSkewed",
+];
+/// The codes with which a store rejects the keys or the signature.
+const UNAUTHENTICATED: [&str; 8] = [
+    "AuthorizationHeaderMalformed",
+    "InvalidAccessKeyId",
+    "InvalidClientTokenId",
+    "InvalidSecurity",
+    "MissingAuthenticationToken",
+    "MissingSecurityHeader",
+    "SignatureDoesNotMatch",
+    "Unauthorized",
 ];
 /// `InvalidTokenId` is MinIO's name for `InvalidToken`.
 const EXPIRED: [&str; 4] = [
@@ -72,12 +90,14 @@ pub enum FailureKind {
     Throttled,
     /// The same request can succeed later.
     Temporary,
-    /// The status claims success or absence, but the body is a proxy's page or a truncated document.
+    /// The status claims success, absence or a denial, but the body is a proxy's page or a truncated document.
     Unrecognized,
     /// The store has no space, or a quota is used up.
     Full,
     /// The session credentials are no longer valid.
     Expired,
+    /// The store does not accept the keys or the signature.
+    Unauthenticated,
     /// The store's final answer. Only this kind says anything about the bucket or the object.
     Refused,
 }
@@ -133,12 +153,15 @@ impl Failure {
             507 => FailureKind::Full,
             _ if LACK_OF_SPACE.iter().any(|part| code.contains(part)) => FailureKind::Full,
             _ if EXPIRED.contains(&code.as_str()) => FailureKind::Expired,
+            _ if WRONG_TIME.contains(&code.as_str()) => FailureKind::Temporary,
+            _ if UNAUTHENTICATED.contains(&code.as_str()) => FailureKind::Unauthenticated,
             501 => FailureKind::Refused,
             408 | 500.. => FailureKind::Temporary,
             _ if TEMPORARY.contains(&code.as_str()) => FailureKind::Temporary,
             _ if !code.is_empty() => FailureKind::Refused,
             200..300 => FailureKind::Unrecognized,
-            404 if has_body => FailureKind::Unrecognized,
+            401 | 403 | 404 if has_body => FailureKind::Unrecognized,
+            401 => FailureKind::Unauthenticated,
             _ if text.contains("<Error") && !text.contains("</Error>") => FailureKind::Temporary,
             _ => FailureKind::Refused,
         };
@@ -162,13 +185,27 @@ impl Failure {
         has_failed.then(|| Self::read(status, header, document))
     }
 
-    /// Takes into account that the request had a session token. MinIO forgets an access key when its session ends.
+    /// Takes into account that the request had a session token. MinIO forgets an access key when its session ends, and
+    /// AWS quotes the token in some errors.
     #[must_use]
-    pub fn with_session_token(mut self) -> Self {
+    pub fn with_session_token(mut self, token: &str) -> Self {
+        let encoded = uri::encode(token);
+        for form in [token, &*encoded]
+            .into_iter()
+            .filter(|form| !form.is_empty())
+        {
+            self.code = self.code.replace(form, "REDACTED");
+            self.message = self.message.replace(form, "REDACTED");
+        }
         if self.code == "InvalidAccessKeyId" {
             self.kind = FailureKind::Expired;
         }
         self
+    }
+
+    /// Whether the clocks of the store and its client differ too much.
+    pub fn is_clock_skew(&self) -> bool {
+        WRONG_TIME.contains(&self.code.as_str())
     }
 
     /// Whether a refusal lacks the code that would show it to be final, as the response to a HEAD does.

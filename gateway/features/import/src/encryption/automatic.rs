@@ -10,7 +10,7 @@ use cairn_service::Service;
 use http::HeaderMap;
 use serde_json::Value;
 
-use crate::{may_pass, plan};
+use crate::plan;
 
 const VARIABLE: &str = "MINIO_KMS_AUTO_ENCRYPTION";
 const SSE_S3: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
@@ -22,10 +22,7 @@ async fn is_lost(service: &Service, store: &Store) -> Result<Option<bool>, S3Err
         return Ok(Some(false));
     }
     let ask = Ask::get_object("minio", "admin/v3/info", &[]);
-    let document = match store.document(ask).await {
-        Err(error) if may_pass(&error) => return Err(error),
-        document => document.unwrap_or_default(),
-    };
+    let document = store.admin_document(ask).await?;
     let info: Value = serde_json::from_slice(&document).unwrap_or_default();
     let is_on = |variables: &Value| {
         let value = variables.get(VARIABLE).and_then(Value::as_str);

@@ -58,6 +58,14 @@ fn failure_in_head(response: &Response<Incoming>) -> Option<Failure> {
     Failure::find(response.status().as_u16(), header, b"")
 }
 
+/// Whether a route of an admin API is closed for good. A proxy that hides such routes answers with a page of its own.
+pub(super) fn is_withheld(failure: &Failure) -> bool {
+    matches!(
+        failure.kind,
+        FailureKind::Refused | FailureKind::Unrecognized
+    ) && failure.status >= 300
+}
+
 /// Returns the error for a response of [`Store::answer`] that is no success.
 pub fn refusal(response: &Response<Incoming>) -> S3Error {
     let failure = response.extensions().get::<Failure>();
@@ -68,8 +76,9 @@ impl Store {
     /// Sends a request, and repeats it a few times after a temporary error. The body of the answer is not read yet.
     ///
     /// # Errors
-    /// `ServiceUnavailable` for every temporary error; `ExpiredToken`; `InvalidArgument` for an address that the server does
-    /// not connect to; `NoSuchKey`, `AccessDenied`, `NotImplemented` and `InvalidRequest` as the store has refused the request.
+    /// `ServiceUnavailable` for every temporary error; `ExpiredToken`; `InvalidSecurity` for wrong keys; `InvalidArgument` for an
+    /// address that the server does not connect to;
+    /// `NoSuchKey`, `AccessDenied`, `NotImplemented` and `InvalidRequest` as the store has refused the request.
     #[boxed]
     pub async fn ask(&self, ask: Ask<'_>) -> Result<Response<Incoming>, S3Error> {
         let response = self.answer(ask).await?;
@@ -91,6 +100,16 @@ impl Store {
     #[boxed]
     pub async fn document(&self, ask: Ask<'_>) -> Result<Bytes, S3Error> {
         Ok(self.document_with_headers(ask).await?.body)
+    }
+
+    /// Reads a document of an admin API. The document is empty if the store refuses it, or if a proxy hides that API.
+    #[boxed]
+    pub async fn admin_document(&self, ask: Ask<'_>) -> Result<Bytes, S3Error> {
+        match self.document_or_failure(ask).await? {
+            Ok(answer) => Ok(answer.body),
+            Err(failure) if is_withheld(&failure) => Ok(Bytes::new()),
+            Err(failure) => Err(error_of(&failure)),
+        }
     }
 
     /// Checks that the download of an object works. Fails as [`Store::ask`] does.
@@ -229,12 +248,12 @@ impl Store {
         Ok(packed)
     }
 
-    /// The response to a HEAD has no error code, so a GET takes its place if the refusal can be a timeout or an expired token.
+    /// The response to a HEAD has no error code, so a GET takes its place if the refusal can be about the time or the keys.
     async fn send_for_code(&self, head: &mut Parts) -> Result<Response<Incoming>, OutboundError> {
         let response = self.send_signed(head).await?;
         let needs_code = |failure: Failure| {
             let is_denied = failure.code.is_empty() && failure.status == StatusCode::FORBIDDEN;
-            failure.is_ambiguous() || (is_denied && self.has_session_token())
+            failure.is_ambiguous() || is_denied
         };
         if head.method != Method::HEAD || !failure_in_head(&response).is_some_and(needs_code) {
             return Ok(response);
@@ -284,7 +303,7 @@ impl Store {
             status: response.status(),
             headers: response.headers().clone(),
             body: read.to_bytes(),
-            had_session_token: self.has_session_token(),
+            session_token: self.session_token(),
         })
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_s3::client::{self, Failure};
+use cairn_s3::sigv4::SecretKey;
 use futures_util::TryStreamExt as _;
 use futures_util::stream::BoxStream;
 use http::header::{CONTENT_LENGTH, HOST, USER_AGENT};
@@ -144,8 +145,8 @@ pub struct Answer {
     pub headers: HeaderMap,
     /// The document, if there is one.
     pub body: Bytes,
-    /// Whether the request carried a session token.
-    pub had_session_token: bool,
+    /// The session token that the request has carried.
+    pub session_token: Option<SecretKey>,
 }
 
 impl Answer {
@@ -164,7 +165,7 @@ impl Answer {
             status: parts.status,
             headers: parts.headers,
             body: body.to_bytes(),
-            had_session_token: false,
+            session_token: None,
         })
     }
 
@@ -186,10 +187,9 @@ impl Answer {
     /// Reads an answer that is known not to be a result.
     pub fn refusal(&self) -> Failure {
         let failure = Failure::read(self.status.as_u16(), |name| self.header(name), &self.body);
-        if self.had_session_token {
-            failure.with_session_token()
-        } else {
-            failure
+        match &self.session_token {
+            Some(token) => failure.with_session_token(&String::from_utf8_lossy(token.as_bytes())),
+            None => failure,
         }
     }
 
@@ -235,7 +235,7 @@ impl Store {
             Answer::read(response).await?
         };
         Ok(Answer {
-            had_session_token: self.has_session_token(),
+            session_token: self.session_token(),
             ..answer
         })
     }

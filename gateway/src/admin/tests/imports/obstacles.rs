@@ -90,6 +90,21 @@ async fn a_key_that_keeps_failing_is_listed_and_a_later_import_completes_it() {
 }
 
 #[tokio::test]
+async fn rejected_keys_fail_the_job_and_leave_no_delete_marker() {
+    let (site, old) = (site(), OldBucket::start(&[], true).await);
+    old.add("a", &[("a", 1_000), ("bb", 2_000), ("ccc", 3_000)]);
+    old.refuse("GET /photos/a?versionId=2", 401, usize::MAX);
+    submit(&site, &old, false).await;
+    let working = work(&site);
+    let job = job_with(&site, "job", r#""failed""#).await;
+    assert!(job.contains("`cairn admin import --from"), "{job}");
+    old.recover();
+    assert_eq!(import(&site, &old, "again").await[2], 0);
+    assert_eq!(versions(&site).await, [3, 0]);
+    working.abort();
+}
+
+#[tokio::test]
 async fn an_archived_version_refuses_the_import_until_it_is_restored() {
     let (site, old) = (site(), OldBucket::start(&["a", "cold"], true).await);
     old.archive("cold", false);

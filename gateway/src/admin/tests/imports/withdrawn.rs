@@ -11,7 +11,7 @@ async fn only_imported_objects_that_the_source_lacks_are_reported_and_deleted() 
         import(&site, &old, "job").await;
         keys[..4].iter().for_each(|key| old.remove(key));
         old.refuse("HEAD /photos/unlisted", 200, usize::MAX);
-        old.refuse("HEAD /photos/unknown", 403, usize::MAX);
+        old.refuse("/photos/unknown", 403, usize::MAX);
         for target in ["/photos/own", "/photos/replaced"] {
             call(&site, Method::PUT, target, "of a client").await;
         }

@@ -1,6 +1,8 @@
 //! The table of responses, and what each one means.
 
-use super::FailureKind::{Expired, Full, Refused, Temporary, Throttled, Unrecognized};
+use super::FailureKind::{
+    Expired, Full, Refused, Temporary, Throttled, Unauthenticated, Unrecognized,
+};
 use super::*;
 
 fn error(code: &str) -> String {
@@ -33,7 +35,12 @@ fn a_code_decides_whatever_its_status() {
         (400, "ExpiredToken", Expired),
         (400, "TokenRefreshRequired", Expired),
         (403, "InvalidTokenId", Expired),
-        (403, "InvalidAccessKeyId", Refused),
+        (403, "RequestTimeTooSkewed", Temporary),
+        (400, "RequestExpired", Temporary),
+        (403, "InvalidAccessKeyId", Unauthenticated),
+        (403, "SignatureDoesNotMatch", Unauthenticated),
+        (401, "Unauthorized", Unauthenticated),
+        (403, "AccessDenied", Refused),
         (400, "InvalidArgument", Refused),
         (404, "NoSuchBucket", Refused),
         (409, "BucketNotEmpty", Refused),
@@ -53,7 +60,11 @@ fn a_response_without_a_code_is_judged_by_its_status_and_its_body() {
         (408, "", Some(Temporary)),
         (429, "", Some(Throttled)),
         (400, "<Error><Code>Requ", Some(Temporary)),
-        (403, page, Some(Refused)),
+        (403, page, Some(Unrecognized)),
+        (401, page, Some(Unrecognized)),
+        (403, "error code: 1020", Some(Unrecognized)),
+        (401, "", Some(Unauthenticated)),
+        (403, "", Some(Refused)),
         (404, "", Some(Refused)),
         (404, page, Some(Unrecognized)),
         (404, "404 page not found", Some(Unrecognized)),
@@ -85,11 +96,19 @@ fn only_specific_refusals_mean_that_a_setting_is_missing() {
 fn the_response_to_a_head_has_only_headers() {
     assert!(find(400, &[], "").unwrap().is_ambiguous());
     let forgotten = find(403, &[("x-minio-error-code", "InvalidAccessKeyId")], "");
-    assert_eq!(forgotten.unwrap().with_session_token().kind, Expired);
+    assert_eq!(forgotten.unwrap().with_session_token("token").kind, Expired);
     let page = [("content-type", "text/html"), ("content-length", "9")];
     assert_eq!(find(404, &page, "").unwrap().kind, Unrecognized);
     assert_eq!(find(200, &page, "").unwrap().kind, Unrecognized);
     assert_eq!(find(200, &[page[0], page[1], ("etag", "e")], ""), None);
+}
+
+#[test]
+fn a_session_token_is_not_quoted() {
+    let body = error("Bad:t/k=").replace("Why.", "x-amz-security-token:t/k= t%2Fk%3D");
+    let failure = find(403, &[], &body).unwrap().with_session_token("t/k=");
+    let expected = "Bad:REDACTED: x-amz-security-token:REDACTED REDACTED";
+    assert_eq!(failure.description(), expected);
 }
 
 #[test]

@@ -76,6 +76,10 @@ async fn no_temporary_error_means_that_something_is_missing() {
         (page(502), LATER),
         (page(404), LATER),
         (page(200), LATER),
+        (page(403), LATER),
+        (page(401), LATER),
+        (error(403, "RequestTimeTooSkewed"), LATER),
+        (error(403, "SignatureDoesNotMatch"), Code::InvalidSecurity),
         (error(400, "ExpiredToken"), Code::ExpiredToken),
         (error(403, "InvalidAccessKeyId"), Code::ExpiredToken),
     ] {
@@ -156,7 +160,38 @@ async fn only_minio_and_cairn_are_asked_for_a_quota() {
         let document = response(200, &format!("server: {server}\r\n"), "{\"quota\":1}");
         let (store, heads) = scripted(&[document]).await;
         assert_eq!(store.quota("b").await.unwrap(), expected);
-        let has_asked = lock(&heads).iter().any(|head| head.contains("/minio/"));
-        assert_eq!(has_asked, expected.is_some());
+        for (owner, route) in [("MinIO", "/minio/"), ("Cairn", "/v1/buckets/b/usage")] {
+            let has_asked = lock(&heads).iter().any(|head| head.contains(route));
+            assert_eq!(has_asked, server == owner);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_denial_is_about_the_keys_if_they_no_longer_list_the_bucket() {
+    let denial = error(403, "AccessDenied");
+    for (listing, expected) in [
+        (response(200, "", "<R/>"), Code::AccessDenied),
+        (denial.clone(), Code::InvalidSecurity),
+    ] {
+        let responses: Vec<String> = [&denial, &listing]
+            .into_iter()
+            .cycle()
+            .take(8)
+            .cloned()
+            .collect();
+        let ((store, _), version) = (scripted(&responses).await, version());
+        store.software.set(client::Software::Minio).unwrap();
+        let errors = [
+            store
+                .object("b", &version, &Piece::Whole, false)
+                .await
+                .err(),
+            store.tagging("b", &version).await.err(),
+            store.setting("b", "policy").await.err(),
+            store.quota("b").await.err(),
+        ];
+        let codes = errors.map(|error| error.map(|error| error.code()));
+        assert_eq!(codes, [Some(expected); 4]);
     }
 }
