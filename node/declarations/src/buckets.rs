@@ -157,6 +157,9 @@ fn narrowing(
     let Some(narrowed) = anonymous::narrowed(&policy.text, own, name, level) else {
         return Ok(None);
     };
+    for statement in &narrowed.removed {
+        tracing::warn!(bucket = name, %statement, "a statement exceeds the declared anonymous access");
+    }
     let Some(text) = narrowed.text else {
         return Ok(Some(Command::DeleteBucketSetting(
             wire::DeleteBucketSetting {
@@ -231,6 +234,11 @@ mod tests {
         assert_eq!(narrowed(None, none).unwrap().text, None);
         assert!(narrowed(None, read).is_none());
         assert!(narrowed(Some(&policy), none).is_none());
+        // The declared level is an upper limit, so a start opens no uploads.
+        assert_eq!(narrowed(None, AnonymousLevel::Upload).unwrap().text, None);
+        let of_folder = policy.replace("media/*", "media/shared/*");
+        let closed = anonymous::narrowed(&of_folder, None, "media", none);
+        assert_eq!(closed.unwrap().text, None);
     }
 
     #[test]

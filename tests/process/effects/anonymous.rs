@@ -223,7 +223,9 @@ fn run_sequence(
         let is_excepted = way == Way::Mc && is_beyond_mc(store, bucket, start);
         let requests = PROBES.into_iter().zip(seen).zip(asked).zip(at_start);
         for (((field, is_allowed), is_asked), was_allowed) in requests {
-            if is_allowed && !is_asked && !(is_excepted && was_allowed) {
+            // While a folder is open, mc leaves the listing of the whole bucket alone, also on MinIO.
+            let mc_keeps = was_allowed || (start == Start::FolderOpenedByMc && field == "list");
+            if is_allowed && !is_asked && !(is_excepted && mc_keeps) {
                 violate(&format!("{field} is allowed"));
             }
             if is_asked && !is_allowed && !(start == Start::Denying && field == "delete") {

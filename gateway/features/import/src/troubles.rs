@@ -139,7 +139,7 @@ impl Troubles {
             } else {
                 let message = format!(
                     "The source serves other keys, but keeps failing for this key, which can be missing or outdated in Cairn. \
-                     Repair or delete the failing version in the source, and repeat the command. {cause}"
+                     Correct the cause, and repeat the command. {cause}"
                 );
                 S3Error::because(Code::InvalidObjectState, message)
             };

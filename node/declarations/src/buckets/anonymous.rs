@@ -37,7 +37,7 @@ pub enum LevelError {
 pub struct LevelledPolicy {
     /// The document, or `None` if no statement is left.
     pub text: Option<String>,
-    /// The statements that [`WiderStatements::Remove`] has removed.
+    /// The statements that were removed or cut because they exceed the level.
     pub removed: Vec<Value>,
 }
 
@@ -101,39 +101,50 @@ pub fn with_level(
     Ok(LevelledPolicy { text, removed })
 }
 
-/// Lowers the statements of levels in a policy to `level`, also those of mc unless they are in the `declared` policy. Returns
-/// `None` unless they allow more than that level.
+/// Returns the positions of the statements that give anonymous clients more than `level`, starting at 1.
+fn wider_statements(policy: &str, bucket: &str, level: AnonymousLevel) -> Vec<usize> {
+    let parsed = Policy::parse(policy, Place::Bucket(bucket)).ok();
+    let access = AnonymousAccess::of(bucket, parsed.as_ref(), None, PublicAccessBlock::default());
+    let wider = access.grants.iter().filter(|grant| grant.exceeds(level));
+    wider
+        .filter_map(|grant| match grant.source {
+            GrantSource::Statement(number, _) => Some(number),
+            GrantSource::BucketAcl | GrantSource::ObjectAcls => None,
+        })
+        .collect()
+}
+
+/// Removes the actions beyond `level` from the statements for anonymous clients, and adds none. If the `declared` policy
+/// exceeds the level itself, only the generated statements change. Returns `None` if no statement changes.
 pub(super) fn narrowed(
     policy: &str,
     declared: Option<&str>,
     bucket: &str,
     level: AnonymousLevel,
 ) -> Option<LevelledPolicy> {
-    let read = |text: &str| -> Option<Map<String, Value>> {
-        serde_json::from_str(text.trim_start_matches('\u{feff}')).ok()
-    };
-    let mut document = read(policy)?;
-    let declared = list(declared.and_then(read).unwrap_or_default().get("Statement"));
-    let mut statements = list(document.get("Statement"));
-    for statement in &mut statements {
-        let plain = without_anonymous_condition(statement);
-        if is_like_mc(&plain, bucket) && !declared.contains(&plain) {
-            let members = statement.as_object_mut()?;
-            members.insert("Sid".to_owned(), SID_PREFIX.into());
+    let wider = wider_statements(policy, bucket, level);
+    let declares_more =
+        declared.is_some_and(|own| !wider_statements(own, bucket, level).is_empty());
+    let mut document: Map<String, Value> =
+        serde_json::from_str(policy.trim_start_matches('\u{feff}')).ok()?;
+    let (mut statements, mut removed) = (Vec::new(), Vec::new());
+    for (number, mut statement) in (1..).zip(list(document.get("Statement"))) {
+        if wider.contains(&number) && (!declares_more || sid(&statement).starts_with(SID_PREFIX)) {
+            removed.push(statement.clone());
+            let mut actions = list(statement.get("Action"));
+            actions.retain(|action| action.as_str().is_some_and(|action| level.allows(action)));
+            if actions.is_empty() {
+                continue;
+            }
+            *statement.get_mut("Action")? = actions.into();
         }
+        statements.push(statement);
     }
-    document.insert("Statement".to_owned(), statements.into());
-    let policy = &Value::Object(document).to_string();
-    let parsed = Policy::parse(policy, Place::Bucket(bucket)).ok()?;
-    let access = AnonymousAccess::of(bucket, Some(&parsed), None, PublicAccessBlock::default());
-    let is_wider = access.grants.iter().any(|grant| {
-        matches!(&grant.source, GrantSource::Statement(_, Some(sid)) if sid.starts_with(SID_PREFIX))
-            && grant.exceeds(level)
+    let text = (!statements.is_empty()).then(|| {
+        document.insert("Statement".to_owned(), statements.into());
+        Value::Object(document).to_string()
     });
-    if !is_wider {
-        return None;
-    }
-    with_level(Some(policy), bucket, level, WiderStatements::Keep).ok()
+    (!removed.is_empty()).then_some(LevelledPolicy { text, removed })
 }
 
 /// mc removes only one resource from a statement, so the bucket and its objects each get their own statement.
