@@ -142,3 +142,21 @@ fn jobs_wait_for_new_temporary_credentials_and_lose_nothing() {
     );
     assert_eq!(targets(), settings);
 }
+
+#[test]
+fn a_request_that_hangs_does_not_keep_a_live_import_from_starting() {
+    let (mut near_site, far_site) = (Site::new(1), Site::new(1));
+    near_site.add_arguments(&["--import-private-addresses"]);
+    let (near, far) = (near_site.start(), far_site.start());
+    make_bucket(&far.client, "old");
+    must_put(&far.client, "old/held", b"imported");
+    let relay = Relay::start();
+    relay.lead_to(Some(far.client.authority()));
+    relay.set(Trap::Request("GET /old/held"));
+    let import = format!("admin import --from http://{} --bucket old", relay.address);
+    let session = Session::new(&far.client, "reader");
+    must_run(&mut session.command(&near, &format!("{import} --live --no-wait")));
+    let listed = must(&near.client, &Call::new("GET", "old")).text();
+    assert!(listed.contains("<Key>held</Key>"), "{listed}");
+    relay.release();
+}

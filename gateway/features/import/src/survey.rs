@@ -4,6 +4,7 @@
 //! that the survey has missed is listed as a failure, and gets no delete marker.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_job_runner::Work;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
@@ -20,6 +21,8 @@ use crate::{Cursor, keys, may_pass};
 
 /// The keys that are examined at the same time.
 const AT_ONCE: usize = 32;
+/// How long a slow source can delay the start of a live import.
+const LIVE_PATIENCE: Duration = Duration::from_secs(5);
 /// The archived versions that a refusal names.
 const NAMED_MAX: usize = 5;
 
@@ -58,7 +61,11 @@ impl Survey {
                 let page = keys(&transfer, &specification.prefix, &cursor).await?;
                 transfer.refuse_obstacles(&page.keys).await.map(|()| page)
             };
-            let page = match examined.await {
+            let examined = tokio::select! {
+                examined = examined => examined,
+                () = work.service.clock.sleep(LIVE_PATIENCE), if specification.live => return Ok(true),
+            };
+            let page = match examined {
                 Err(error) if may_pass(&error) && (has_one_step || self.surveyed != begun) => {
                     return Ok(has_one_step);
                 }
