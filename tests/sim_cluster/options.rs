@@ -41,7 +41,7 @@ pub(crate) struct Options {
     pub(crate) calm: bool,
     /// Restores the cluster from a backup after each storm. Without it, the seed decides.
     pub(crate) restore: bool,
-    /// Ends after the checks of the first storm, without a restore.
+    /// Ends after the checks of the first storm, without a restore. With `layouts`, tries only a few cases.
     pub(crate) brief: bool,
     /// File for all notes of the trace.
     pub(crate) trace: Option<PathBuf>,

@@ -23,6 +23,7 @@ use crate::focus::Focus;
 use crate::jobs::Rare;
 use crate::options::Options;
 use crate::promises::Loss;
+use crate::promises::layouts::Coverage;
 use crate::trace::Trace;
 use crate::{
     codings, late, latency, lingering, look, lost_segments, observe, outlived, own_replica,
@@ -180,7 +181,12 @@ async fn drive(
         time: cluster.time,
     });
     if stage.focus.layouts {
-        return promises::layouts::phase(cluster, &transport, options.seed).await;
+        let coverage = if options.brief {
+            Coverage::Sample
+        } else {
+            Coverage::Exhaustive
+        };
+        return promises::layouts::phase(cluster, &transport, options.seed, coverage).await;
     }
     if let losses @ [_, ..] = stage.focus.promises {
         stage.note(promises::phase(cluster, &transport, options.seed, losses).await?);

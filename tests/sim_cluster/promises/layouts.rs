@@ -5,6 +5,10 @@
 //!   an earlier fault ── the promised failures ── every object is read, and uploads work if that was promised too
 //!   an idle disk dies ── `ok-to-stop` allows a stop ── every object is read, and uploads work
 //! ```
+//!
+//! [`subsets`] also compares sets of faults with their subsets.
+
+mod subsets;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +27,7 @@ use crate::observe;
 use crate::sent_objects::SentObjects;
 
 /// The machines, the disks of each, the zones, the scheme and the failure domain.
-const LAYOUTS: [(u64, usize, u64, &str, &str); 10] = [
+const LAYOUTS: [(u64, usize, u64, &str, &str); 12] = [
     (4, 1, 0, "2+2", "node"),
     (3, 2, 0, "3+3", "node"),
     (6, 1, 0, "4+2", "node"),
@@ -34,12 +38,31 @@ const LAYOUTS: [(u64, usize, u64, &str, &str); 10] = [
     (3, 2, 0, "2+2", "disk"),
     (6, 1, 3, "3+3", "zone"),
     (5, 1, 4, "2+2", "zone"),
+    (3, 3, 0, "5+4", "node"),
+    (3, 4, 0, "5+4", "node"),
 ];
 /// An inline object, one that is stored as copies, and two that are stored as shards.
 const LENGTHS: [usize; 4] = [100, 16_384, 131_072, 262_144];
-const TRIALS: usize = 4;
 /// After this time the gateways have noticed that a machine is dead, but the metadata has not.
 const JUST_NOTICED: Duration = Duration::from_secs(3);
+
+/// How many cases a run tries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Coverage {
+    /// A few cases, which the seed chooses.
+    Sample,
+    /// More earlier faults, and every subset of the disks of every machine.
+    Exhaustive,
+}
+
+impl Coverage {
+    const fn earlier_faults(self) -> usize {
+        match self {
+            Self::Sample => 1,
+            Self::Exhaustive => 4,
+        }
+    }
+}
 
 /// The layout of a seed.
 pub(crate) fn shape(seed: u64) -> ClusterShape {
@@ -47,9 +70,15 @@ pub(crate) fn shape(seed: u64) -> ClusterShape {
     let index = usize::try_from(seed).unwrap() % LAYOUTS.len();
     let (machines, disks, zones, coding, domain) = layouts.nth(index).unwrap();
     let most_voters = machines.min(VOTERS_MAX as u64);
+    // These layouts are about the subsets of a machine that the store can lose, so the metadata must survive that loss.
+    let voters = if disks >= 3 {
+        most_voters
+    } else {
+        1 + SeededRng::new(seed ^ 0x1A70).below(most_voters)
+    };
     ClusterShape {
         machines,
-        voters: 1 + SeededRng::new(seed ^ 0x1A70).below(most_voters),
+        voters,
         zones,
         disks,
         coding,
@@ -66,6 +95,12 @@ enum Part {
     Disk(u64, usize),
 }
 
+impl Part {
+    fn is_in_machine(&self, machine: u64) -> bool {
+        matches!(self, Self::Disk(id, _) if *id == machine)
+    }
+}
+
 /// What the status promises.
 #[derive(Clone, Copy, Debug)]
 struct Claim {
@@ -79,6 +114,7 @@ pub(crate) async fn phase(
     cluster: &mut Cluster,
     transport: &Arc<dyn Transport>,
     seed: u64,
+    coverage: Coverage,
 ) -> Result<(), String> {
     cluster.until_level().await?;
     // The last voters get their votes meanwhile.
@@ -97,8 +133,9 @@ pub(crate) async fn phase(
                 return Err("an upload fails without any fault".to_owned());
             }
         }
+        trial.fail_subsets(coverage).await?;
         trial.fail_as_promised(&[]).await?;
-        for _ in 0..TRIALS {
+        for _ in 0..coverage.earlier_faults() {
             let failed = trial.cause_earlier_fault().await?;
             trial.fail_as_promised(&failed).await?;
         }
@@ -169,6 +206,17 @@ impl Trial<'_> {
         }
     }
 
+    /// Fails a part, and uses its disks. The status cannot know of a failure that no operation has met.
+    async fn fail_noticeably(&mut self, part: &Part) {
+        self.fail(part);
+        if let Part::Disk(id, _) = part {
+            let node = self.cluster.nodes.get(id).unwrap();
+            for disk in &node.disks {
+                let _ = node.storage.probe(*disk).await;
+            }
+        }
+    }
+
     async fn write_each_kind(&mut self) -> bool {
         let mut are_stored = true;
         for length in LENGTHS {
@@ -212,14 +260,7 @@ impl Trial<'_> {
             self.parts()
         };
         let part = self.draw(&mut parts).unwrap();
-        self.fail(&part);
-        if let Part::Disk(id, _) = &part {
-            // The status cannot know of a failure that no operation has met.
-            let node = self.cluster.nodes.get(id).unwrap();
-            for disk in &node.disks {
-                let _ = node.storage.probe(*disk).await;
-            }
-        }
+        self.fail_noticeably(&part).await;
         tokio::time::sleep(JUST_NOTICED).await;
         if self.random.chance(1, 3) {
             return Ok(vec![part]);

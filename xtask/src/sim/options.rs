@@ -82,11 +82,16 @@ impl Options {
         }
     }
 
-    /// The seed of the short run, whose layout has enough voters to promise a failure.
-    pub(crate) const SHORT_LAYOUT: u64 = 3;
+    /// A few cases of the promises for the short run. The layout of this seed has three machines of three disks with 5+4.
+    pub(crate) fn of_short_layout() -> Self {
+        Self {
+            brief: true,
+            ..Self::of_layout(10)
+        }
+    }
 
-    /// The promises of the status in the layout of a seed. Ten consecutive seeds have all layouts.
-    pub(crate) fn of_layout(seed: u64) -> Self {
+    /// The promises of the status in the layout of a seed. Twelve consecutive seeds have all layouts.
+    fn of_layout(seed: u64) -> Self {
         Self {
             layouts: true,
             ..Self::of_one_storm(seed, 1)
@@ -128,9 +133,8 @@ impl Options {
             loss: true,
             ..Self::of_one_storm(seed, 1)
         });
-        let layouts = (1..=10).filter(|seed| *seed != Self::SHORT_LAYOUT);
         let all = several.into_iter().chain(losses).chain(single);
-        all.chain(layouts.map(Self::of_layout)).collect()
+        all.chain((1..=12).map(Self::of_layout)).collect()
     }
 
     /// The hunt of the long run.

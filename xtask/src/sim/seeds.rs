@@ -30,10 +30,7 @@ pub(super) fn jobs(program: &Path) -> Vec<Job> {
     };
     let repeated =
         ["", AGAIN].map(|suffix| job(&Options::of_repeated_test(), suffix, Length::Long));
-    let short = [
-        Options::of_short_test(),
-        Options::of_layout(Options::SHORT_LAYOUT),
-    ];
+    let short = [Options::of_short_test(), Options::of_short_layout()];
     let short = short.map(|options| job(&options, "", Length::Short));
     let long = Options::of_long_tests().into_iter();
     let long = long.map(|options| job(&options, "", Length::Long));
