@@ -50,6 +50,6 @@ pub use report::ENCODED;
 pub use rivals::Remains;
 pub use rows::{
     JobOutline, UnfinishedJob, describe_unchecked, done_of_kind_since, names_of_kind, open_jobs,
-    open_of_kind, outlines_of_kind, unfinished, unsettled_of_kind,
+    open_of_kind, outlines_of_kind, snapshots_read_by, unfinished, unsettled_of_kind,
 };
 pub use runner::Jobs;

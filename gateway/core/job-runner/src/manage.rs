@@ -355,6 +355,7 @@ impl Jobs {
             specification: progress::write(order)?,
             progress: progress(is_incomplete)?,
             held: is_incomplete,
+            snapshots: rows::snapshots_read_by(&order.specification),
         };
         session.propose(Command::SubmitJob(submit)).await?;
         if !is_incomplete {

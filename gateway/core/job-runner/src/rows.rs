@@ -5,6 +5,7 @@ use cairn_api::jobs::Job;
 use cairn_api::states::JobState;
 use cairn_boxed::boxed;
 use cairn_identity::Origin;
+use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
@@ -133,6 +134,20 @@ async fn specifications(
 #[boxed]
 pub async fn open_jobs(service: &Service) -> Result<Vec<(String, Value)>, S3Error> {
     specifications(service, is_open).await
+}
+
+/// Returns the aliases of the bucket snapshots that a job reads. A restore names the bucket and the snapshot. Other jobs
+/// name the alias, as their source or as the place of their list.
+pub fn snapshots_read_by(specification: &Value) -> Vec<String> {
+    let text = |place| specification.pointer(place).and_then(Value::as_str);
+    let buckets = [text("/objects/bucket"), text("/objects/list/object/bucket")];
+    let named = buckets.into_iter().flatten();
+    let restored = text("/objects/bucket").zip(text("/snapshot"));
+    named
+        .filter_map(BucketSnapshotAlias::split)
+        .chain(restored.map(|(bucket, name)| BucketSnapshotAlias { bucket, name }))
+        .map(|alias| alias.to_string())
+        .collect()
 }
 
 /// Describes a job for the feature that owns it, without checking a permission.

@@ -3,6 +3,7 @@
 //! A job can start between this check and the deletion of the snapshot. So the deletion names the jobs that were checked,
 //! and the metadata refuses it if another job is open. A job that is stored after the deletion fails before its first change.
 
+use cairn_job_runner::snapshots_read_by;
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_objects::S3Error;
 use cairn_service::Service;
@@ -17,15 +18,10 @@ impl OpenJobs {
         cairn_job_runner::open_jobs(service).await.map(Self)
     }
 
-    /// A restore names the bucket and the snapshot. Other jobs name the alias, as their source or as the place of their list.
     pub(crate) fn read(&self, snapshot: BucketSnapshotAlias<'_>) -> bool {
         let alias = snapshot.to_string();
-        self.0.iter().any(|(_, specification)| {
-            let text = |place| specification.pointer(place).and_then(Value::as_str);
-            let bucket = text("/objects/bucket");
-            [bucket, text("/objects/list/object/bucket")].contains(&Some(alias.as_str()))
-                || bucket == Some(snapshot.bucket) && text("/snapshot") == Some(snapshot.name)
-        })
+        let mut jobs = self.0.iter();
+        jobs.any(|(_, specification)| snapshots_read_by(specification).contains(&alias))
     }
 
     pub(crate) fn as_checked(&self) -> CheckedJobs {

@@ -11,7 +11,7 @@ use cairn_model::planted::{Bug, planted};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
     Bucket, BucketSnapshot, ChangeEvent, ChangeRecord, CreateBucketSnapshot, DeleteBucketSnapshot,
-    Refusal, Reply, Versioning,
+    Job, Refusal, Reply, Versioning,
 };
 
 use super::versions::Found;
@@ -19,7 +19,7 @@ use super::{
     ApplyError, Context, Stop, Transaction, buckets, changes, jobs, malformed, refuse, stamps,
 };
 use crate::keyspace::KeyKind as _;
-use crate::keyspace::bucket::BucketKey;
+use crate::keyspace::bucket::{BucketKey, BucketNameKey};
 use crate::keyspace::bucket_snapshot::BucketSnapshotKey;
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::usage::BucketUsageKey;
@@ -130,6 +130,51 @@ pub(crate) fn remove(txn: &mut Transaction<'_>, mut bucket: Bucket, row: &Bucket
     txn.borders = None;
     bucket.snapshots = bucket.snapshots.saturating_sub(1);
     txn.put(&BucketKey(bucket.id), &bucket);
+}
+
+/// Removes a snapshot that another site has deleted. A schedule spares the snapshots that jobs read, but sees only the jobs
+/// of its own site. So a scheduled snapshot stays here, marked as deleted, until the jobs of this site have ended.
+///
+/// An incomplete snapshot never stays, because nothing would tell after the job that its result is incomplete. Below feature
+/// level 28, no job names a snapshot.
+pub(crate) fn remove_unless_read(
+    txn: &mut Transaction<'_>,
+    bucket: Bucket,
+    row: &BucketSnapshot,
+) -> Result<(), Stop> {
+    let alias = BucketSnapshotAlias {
+        bucket: &bucket.name,
+        name: &row.name,
+    }
+    .to_string();
+    let may_stay = row.scheduled && row.incomplete.is_empty();
+    if may_stay && jobs::has_open(txn, |job| job.snapshots.contains(&alias))? {
+        save(txn, bucket.id, row);
+    } else {
+        remove(txn, bucket, row);
+    }
+    Ok(())
+}
+
+/// Removes the deleted snapshots that have stayed only for this job, if the job has ended.
+pub(super) fn release(txn: &mut Transaction<'_>, job: &Job) -> Result<(), Stop> {
+    if job.ended_ms == 0 {
+        return Ok(());
+    }
+    for alias in &job.snapshots {
+        if let Some(alias) = BucketSnapshotAlias::split(alias)
+            && let Some(bucket) = txn.get(&BucketNameKey(alias.bucket.to_owned()))?
+        {
+            let namesakes = BucketSnapshotKey::keys_named(bucket.id, alias.name);
+            for (_, row) in txn.scan::<BucketSnapshotKey>(&namesakes, usize::MAX)? {
+                if !row.deleted.is_empty() {
+                    let bucket = buckets::require(txn, bucket.id)?;
+                    remove_unless_read(txn, bucket, &row)?;
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn rows(

@@ -12,7 +12,9 @@ use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::{Job, JobPage, JobState, Refusal, Reply, SteerJob, StepJob, SubmitJob};
 
-use super::{ApplyError, Context, Stop, Transaction, malformed, refuse, reply_with};
+use super::{
+    ApplyError, Context, Stop, Transaction, bucket_snapshots, malformed, refuse, reply_with,
+};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::job::{JobKey, JobPageKey, JobPageRow};
 use crate::keyspace::session::SessionKey;
@@ -26,21 +28,32 @@ fn is_held(txn: &Transaction<'_>, job: &Job) -> Result<bool, ApplyError> {
     Ok(session.is_some_and(|session| !session.ended))
 }
 
+/// Whether an active or paused job meets a condition.
+pub(super) fn has_open(
+    txn: &Transaction<'_>,
+    is_wanted: impl Fn(&Job) -> bool,
+) -> Result<bool, Stop> {
+    let jobs = txn.scan::<JobKey>(&[JobKey::PREFIX], limits::JOBS_MAX)?;
+    let is_open = |job: &Job| matches!(job.state(), JobState::Active | JobState::Paused);
+    Ok(jobs.iter().any(|(_, job)| is_open(job) && is_wanted(job)))
+}
+
 /// Whether a job is active or paused that is not among the named ones.
 pub(super) fn has_open_besides(txn: &Transaction<'_>, names: &[String]) -> Result<bool, Stop> {
-    let jobs = txn.scan::<JobKey>(&[JobKey::PREFIX], limits::JOBS_MAX)?;
     let names: BTreeSet<&String> = names.iter().collect();
-    Ok(jobs.iter().any(|(_, job)| {
-        matches!(job.state(), JobState::Active | JobState::Paused) && !names.contains(&job.name)
-    }))
+    has_open(txn, |job| !names.contains(&job.name))
 }
 
 /// Creates a job.
 pub(super) fn submit(
     txn: &mut Transaction<'_>,
     context: &Context,
-    command: SubmitJob,
+    mut command: SubmitJob,
 ) -> Result<Reply, Stop> {
+    if !context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+        command.snapshots.clear();
+    }
+    check_document(&command.snapshots.join(" ").into())?;
     let lengths = 1..=limits::JOB_NAME_LEN_MAX;
     if !lengths.contains(&command.name.len()) || !lengths.contains(&command.kind.len()) {
         return malformed("the name or the kind of a job has a wrong length");
@@ -57,6 +70,7 @@ pub(super) fn submit(
         kind: command.kind,
         specification: command.specification,
         progress: command.progress,
+        snapshots: command.snapshots,
         state: JobState::Active.into(),
         session: if command.held { context.session } else { 0 },
         submitted_ms: context.now_ms,
@@ -158,6 +172,7 @@ pub(super) fn step(
     job.session = if holds { context.session } else { 0 };
     job.changed_ms = context.now_ms;
     txn.put(&key, &job);
+    bucket_snapshots::release(txn, &job)?;
     Ok(reply_with(
         u64::from(holds) + u64::from(holds && is_interrupted),
     ))
@@ -220,5 +235,6 @@ pub(super) fn steer(
     job.ended_ms = ended_ms;
     job.changed_ms = context.now_ms;
     txn.put(&key, &job);
+    bucket_snapshots::release(txn, &job)?;
     Ok(Reply::default())
 }

@@ -37,7 +37,7 @@ impl Audit {
                 });
                 if !has_bucket
                     || place != BucketSnapshotKey::of(bucket, &row)
-                    || has(view, &BucketSnapshotTombstoneKey(row.stamp))?
+                    || row.deleted.is_empty() && has(view, &BucketSnapshotTombstoneKey(row.stamp))?
                 {
                     self.wrong_once(Discrepancy::BucketSnapshots { bucket });
                 }

@@ -12,7 +12,7 @@ use cairn_wire::metadata::{
 
 use super::{Source, buckets, encoding, names, progress, rounds, tombstones};
 use crate::apply::{
-    Context, Stop, Transaction, bucket_snapshots as local, changes, malformed, stamps,
+    self, Context, Stop, Transaction, bucket_snapshots as local, changes, malformed, stamps,
 };
 use crate::keyspace::bucket_snapshot::{BucketSnapshotKey, BucketSnapshotTombstoneKey};
 use crate::keyspace::object::ObjectRow;
@@ -212,14 +212,15 @@ pub(super) fn merge(
             row.position = stamps::stored(Some(position));
             local::insert(txn, bucket, &row);
         }
-        Some(own) if !row.deleted.is_empty() => {
+        Some(mut own) if !row.deleted.is_empty() => {
             let bucket = buckets::require_local(txn, context, source, &key)?;
             let position = source.log(
                 txn,
                 context,
                 record(ChangeEvent::SnapshotDeleted, bucket.id, &own),
             )?;
-            local::remove(txn, bucket.clone(), &own);
+            own.deleted.clone_from(&row.deleted);
+            local::remove_unless_read(txn, bucket.clone(), &own)?;
             put_tombstone(txn, row, position);
             buckets::remove_if_emptied(txn, context, source, &bucket)?;
         }
@@ -253,7 +254,11 @@ pub(super) fn mark_holders(
     }
     let progress = progress_of_bucket(txn, bucket)?;
     for mut row in holders {
-        if row.incomplete.is_empty() && has_arrived(&row, &progress) {
+        if !row.deleted.is_empty() {
+            // The snapshot has stayed only for a job, which must fail instead of giving an incomplete result.
+            let current = apply::buckets::require(txn, bucket.id)?;
+            local::remove(txn, current, &row);
+        } else if row.incomplete.is_empty() && has_arrived(&row, &progress) {
             let position = txn.next_version();
             changes::log_at(
                 txn,

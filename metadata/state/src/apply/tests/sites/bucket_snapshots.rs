@@ -1,15 +1,17 @@
 //! Snapshots of buckets, in one cluster and at several sites.
 
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{
     ApplyLifecycle, BucketSnapshotId, BucketSnapshotState, CountUsage, CreateBucketSnapshot,
-    DeleteBucketSnapshot, DueCondition, FindDue, FindVersion, GetBucketSnapshots, LifecycleItem,
-    ListObjects, ListedBucketSnapshot, VersionState,
+    DeleteBucketSnapshot, DueCondition, FindDue, FindVersion, GetBucketSnapshots, JobState,
+    LifecycleItem, ListObjects, ListedBucketSnapshot, SteerJob, StepJob, SubmitJob, VersionState,
 };
 
 use super::*;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::bucket_snapshot::BucketSnapshotTombstoneKey;
+use crate::keyspace::job::JobKey;
 
 const KEYS: [&str; 2] = ["a", "old"];
 
@@ -259,6 +261,98 @@ fn a_deletion_at_a_site_that_has_not_heard_of_the_snapshot_makes_it_incomplete()
                     .rows_of::<BucketSnapshotTombstoneKey>()
                     .is_empty()
         );
+    }
+}
+
+/// Returns two sites, and the version that their scheduled snapshot holds. The second site has the `jobs` that read the
+/// snapshot, which the first site has deleted.
+fn deleted_while_read_by(jobs: &[&str], levels: [u32; 2]) -> ([Site; 2], Bytes) {
+    let mut all = joined_at(levels);
+    let held = all[0].put(PHOTOS, "a", &[1]).version;
+    let creation = CreateBucketSnapshot {
+        bucket: all[0].id(PHOTOS),
+        name: "auto".to_owned(),
+        scheduled: true,
+        origin: None,
+    };
+    all[0].run(Command::CreateBucketSnapshot(creation));
+    all[0].put(PHOTOS, "a", &[2]);
+    converge(&mut all);
+    for name in jobs {
+        all[1].state.done(Command::SubmitJob(SubmitJob {
+            name: (*name).to_owned(),
+            kind: "copy".to_owned(),
+            snapshots: vec![format!("{PHOTOS}--auto-s3alias")],
+            ..SubmitJob::default()
+        }));
+    }
+    delete_oldest(&mut all[0], PHOTOS);
+    converge(&mut all);
+    assert!(list(&all[0], PHOTOS).is_empty());
+    (all, held)
+}
+
+fn steer(site: &mut Site, job: &str, state: JobState) {
+    site.state.done(Command::SteerJob(SteerJob {
+        name: job.to_owned(),
+        state: state.into(),
+        page: None,
+    }));
+}
+
+#[test]
+fn a_snapshot_that_another_site_prunes_stays_until_the_last_job_that_reads_it_has_ended() {
+    let (all, _) = deleted_while_read_by(&[], [FEATURE_LEVEL; 2]);
+    assert!(list(&all[1], PHOTOS).is_empty());
+
+    let (mut all, held) = deleted_while_read_by(&["restore", "fork"], [FEATURE_LEVEL; 2]);
+    steer(&mut all[1], "fork", JobState::Paused);
+    steer(&mut all[1], "restore", JobState::Cancelled);
+    assert_eq!(oldest_shows(&all[1])["a"], held);
+    assert_eq!(all[1].delete(&held), Refusal::HeldBySnapshot);
+    audit::check(&all[1].state);
+
+    steer(&mut all[1], "fork", JobState::Active);
+    let last_step = all[1].run(Command::StepJob(StepJob {
+        name: "fork".to_owned(),
+        ended: JobState::Done.into(),
+        ..StepJob::default()
+    }));
+    assert_eq!(last_step.refusal(), Refusal::None);
+    converge(&mut all);
+    for site in &all {
+        assert!(list(site, PHOTOS).is_empty());
+        audit::check(&site.state);
+    }
+    assert_eq!(all[1].delete(&held), Refusal::None);
+}
+
+#[test]
+fn a_job_never_reads_a_pruned_snapshot_that_has_lost_a_version() {
+    let (mut all, held) = deleted_while_read_by(&["fork"], [FEATURE_LEVEL; 2]);
+    assert_eq!(list(&all[1], PHOTOS).len(), 1);
+    assert_eq!(all[0].delete(&held), Refusal::None);
+    converge(&mut all);
+    assert!(list(&all[1], PHOTOS).is_empty());
+    steer(&mut all[1], "fork", JobState::Cancelled);
+    assert!(!assert_equal(&all).versions.contains_key(&held));
+}
+
+#[test]
+fn only_the_site_of_the_job_needs_the_level_that_keeps_a_pruned_snapshot() {
+    let older = LEVEL_OF_SAFE_DEFAULTS - 1;
+    let (all, _) = deleted_while_read_by(&["fork"], [FEATURE_LEVEL, older]);
+    let job = all[1].state.row(&JobKey("fork".to_owned())).unwrap();
+    assert!(job.snapshots.is_empty() && list(&all[1], PHOTOS).is_empty());
+
+    let (mut all, held) = deleted_while_read_by(&["fork"], [older, FEATURE_LEVEL]);
+    assert_eq!(oldest_shows(&all[1])["a"], held);
+    assert_eq!(all[0].ask(&all[1], 100).delta.unwrap().rows, []);
+    steer(&mut all[1], "fork", JobState::Cancelled);
+    converge(&mut all);
+    for site in &all {
+        assert!(list(site, PHOTOS).is_empty());
+        audit::check(&site.state);
     }
 }
 
