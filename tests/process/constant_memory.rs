@@ -7,6 +7,7 @@ use cairn_compat_suite::{Call, Payload};
 use cairn_tests::content::Piece;
 use cairn_tests::s3::{self, make_bucket, send_when_available};
 use cairn_tests::server::{Server, Site, give_credentials};
+use cairn_tests::tools::{self, Tool, must_run};
 use cairn_tests::{binary, skip};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
@@ -52,10 +53,7 @@ fn memory_does_not_grow_with_bodies() {
 
 #[test]
 fn slow_downloads_and_many_uploads_stay_within_the_bound() {
-    let mut files = getrlimit(Resource::Nofile);
-    files.current = files.maximum;
-    if files.maximum.is_some_and(|most| most < 4_096) || setrlimit(Resource::Nofile, files).is_err()
-    {
+    if !raise_open_files() {
         return skip::machine("the limit of open files is below 4,096");
     }
     let mut site = Site::new(6);
@@ -127,11 +125,56 @@ fn overwrites_of_many_sizes_stay_within_a_small_budget() {
     server.stop();
 }
 
+/// Runs the clients of `crowd.py` against a server with the smallest budget.
+fn withstand_a_crowd(options: &[&str]) {
+    let Some(python) = Tool::Python.find() else {
+        return skip::missing_tool("boto3");
+    };
+    if !raise_open_files() {
+        return skip::machine("the limit of open files is below 4,096");
+    }
+    let mut site = Site::new(1);
+    site.arguments = vec!["--memory=128MiB".to_owned()];
+    let server = site.start();
+    if peak_resident_kib(&server).is_none() {
+        return skip::machine("the memory of the server cannot be read from /proc");
+    }
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/process/constant_memory/crowd.py"
+    );
+    let mut crowd = tools::command(&python, site.home());
+    give_credentials(&mut crowd);
+    crowd.args(["-B", script, "--memory-mib", "128"]);
+    crowd.args(["--address", server.endpoint.trim_start_matches("http://")]);
+    crowd.args(["--pid", &server.pid().to_string()]);
+    must_run(crowd.args(options));
+    server.stop();
+}
+
+#[test]
+fn hundreds_of_clients_with_every_kind_of_request_stay_within_the_smallest_budget() {
+    withstand_a_crowd(&[]);
+}
+
+#[test]
+#[ignore = "long: hundreds_of_clients_with_every_kind_of_request_stay_within_the_smallest_budget mixes the kinds for seconds"]
+fn hundreds_of_clients_with_each_kind_of_request_stay_within_the_smallest_budget() {
+    withstand_a_crowd(&["--each-kind", "--drain", "--seconds", "4"]);
+}
+
 #[test]
 fn too_little_memory_is_refused() {
     let mut site = Site::new(1);
     site.arguments = vec!["--memory=512".to_owned()];
     site.refuses("at least 128MiB");
+}
+
+/// Returns whether this process and its children can open at least 4,096 files now.
+fn raise_open_files() -> bool {
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    files.maximum.is_none_or(|most| most >= 4_096) && setrlimit(Resource::Nofile, files).is_ok()
 }
 
 fn in_parallel(count: u64, transfer: impl Fn(u64) + Sync) {
