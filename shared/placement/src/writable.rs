@@ -12,6 +12,8 @@ use crate::table::{PartitionRow, PartitionTable};
 pub enum Writable {
     /// Too few disks are up. The write must not be acknowledged with less.
     No,
+    /// The write can be acknowledged, but may not survive the loss of a failure domain until a repair.
+    Exposed,
     /// Enough disks are up for an acknowledgement. The remaining shards are missing until a repair.
     MeetsAckRule,
     /// All shards can be written.
@@ -33,7 +35,8 @@ pub enum ShardState {
 /// uses the first k + m. A domain may have `per_domain` slots.
 ///
 /// With one shard per domain, [`Coding::ack_shards`] domains must store a shard. With several, k shards must remain without
-/// any one domain. While a whole domain is offline, k + 1 shards suffice.
+/// any one domain. While a domain has an offline disk, k + 1 shards in the other domains suffice, as they do if that whole
+/// domain is offline. So less damage never refuses more writes. Disks that are only full or late never relax the rule.
 #[must_use]
 pub fn writable<Domain: Ord>(
     coding: Coding,
@@ -51,24 +54,30 @@ pub fn writable<Domain: Ord>(
     let domains = || shards.chunk_by(|a, b| a.0 == b.0);
     let stored = count(&shards, ShardState::Stored);
     let by_domain = domains().map(|domain| count(domain, ShardState::Stored));
-    let is_enough = if per_domain == 1 {
+    let is_protected = if per_domain == 1 {
         by_domain.filter(|stored| *stored > 0).count() >= coding.ack_shards()
     } else {
-        stored > coding.data()
-            && (stored - by_domain.max().unwrap_or(0) >= coding.data()
-                || domains().any(|domain| count(domain, ShardState::Offline) == domain.len()))
+        stored > coding.data() && stored - by_domain.max().unwrap_or(0) >= coding.data()
     };
-    if !is_enough {
-        Writable::No
-    } else if stored == shards.len() {
+    // If the domains differ in size, the return of a whole small domain may not suffice to protect the chunk.
+    let is_all_that_works = count(&shards, ShardState::Missing) == 0;
+    let is_dispensable = |domain: &[(Domain, ShardState)]| {
+        (is_all_that_works || count(domain, ShardState::Offline) > 0)
+            && stored - count(domain, ShardState::Stored) > coding.data()
+    };
+    if is_protected && stored == shards.len() {
         Writable::FullyUp
-    } else {
+    } else if is_protected {
         Writable::MeetsAckRule
+    } else if per_domain > 1 && domains().any(is_dispensable) {
+        Writable::Exposed
+    } else {
+        Writable::No
     }
 }
 
 /// Chooses the first stamp with a partition that is fully up. If there is none, it is the first
-/// stamp that can be acknowledged, or `None` (status 503).
+/// stamp with the best verdict, or `None` if no stamp can be acknowledged (status 503).
 ///
 /// It takes stamps until one partition is fully up, so the caller must bound the iterator. The
 /// other stamps are spent, because counters are never reused.
@@ -77,15 +86,13 @@ pub fn draw_by(
     stamps: impl IntoIterator<Item = Incarnation>,
     judge: impl Fn(&PartitionRow) -> Writable,
 ) -> Option<(Incarnation, Writable)> {
-    let mut fallback = None;
+    let (mut fallback, mut best) = (None, Writable::No);
     for stamp in stamps {
         let (_, row) = table.row_of(stamp);
         match judge(row) {
             Writable::FullyUp => return Some((stamp, Writable::FullyUp)),
-            Writable::MeetsAckRule if fallback.is_none() => {
-                fallback = Some((stamp, Writable::MeetsAckRule));
-            }
-            Writable::MeetsAckRule | Writable::No => {}
+            verdict if verdict > best => (fallback, best) = (Some((stamp, verdict)), verdict),
+            Writable::MeetsAckRule | Writable::Exposed | Writable::No => {}
         }
     }
     fallback
@@ -130,28 +137,141 @@ mod tests {
         )
     }
 
-    #[test]
-    fn an_acknowledged_chunk_survives_any_machine_unless_one_is_offline_already() {
-        use ShardState::{Missing, Offline, Stored};
-        for number in 0..3_usize.pow(9) {
-            let states: Vec<_> = (0..9)
-                .map(|shard| [Stored, Missing, Offline][number / 3_usize.pow(shard) % 3])
-                .collect();
-            let stored_without = |machine| {
-                (0..9)
-                    .filter(|shard| shard / 3 != machine && states[*shard] == Stored)
+    /// The verdicts for all states of a row whose domains have these numbers of slots. State `n` of shard `i` adds
+    /// `n * 3^i` to the index.
+    struct Verdicts {
+        data: usize,
+        domain_of: Vec<usize>,
+        all: Vec<Writable>,
+    }
+
+    const STATES: [ShardState; 3] = [ShardState::Stored, ShardState::Missing, ShardState::Offline];
+
+    impl Verdicts {
+        fn new(sizes: &[usize], data: usize) -> Self {
+            let slots = sizes.iter().enumerate();
+            let domain_of: Vec<_> = slots.flat_map(|(at, size)| vec![at; *size]).collect();
+            let parity = domain_of.len() - data;
+            let coding = Coding::new(data.try_into().unwrap(), parity.try_into().unwrap()).unwrap();
+            let per_domain = *sizes.iter().max().unwrap();
+            let judge = |states: Vec<ShardState>| {
+                super::writable(coding, per_domain, domain_of.iter().zip(states))
+            };
+            let all = Self::states(domain_of.len()).map(judge).collect();
+            Self {
+                data,
+                domain_of,
+                all,
+            }
+        }
+
+        fn states(shards: usize) -> impl Iterator<Item = Vec<ShardState>> {
+            let weights: Vec<usize> = (0..).take(shards).map(|at| 3_usize.pow(at)).collect();
+            let count = 3 * weights.last().unwrap();
+            (0..count).map(move |index| weights.iter().map(|by| STATES[index / by % 3]).collect())
+        }
+
+        /// The verdict after the shards that `is_changed` selects have got `state`.
+        fn after(
+            &self,
+            states: &[ShardState],
+            state: ShardState,
+            is_changed: impl Fn(usize) -> bool,
+        ) -> Writable {
+            let digit = |(at, old): (usize, &ShardState)| {
+                (if is_changed(at) { state } else { *old }) as usize
+            };
+            let digits = states.iter().enumerate().rev().map(digit);
+            self.all[digits.fold(0, |index, digit| 3 * index + digit)]
+        }
+
+        fn check(&self, states: &[ShardState], verdict: Writable) {
+            use ShardState::{Missing, Offline, Stored};
+            let case = (self.data, &self.domain_of, states);
+            let is_settled = !states.contains(&Missing);
+            let has_lost_disk = |domain: &usize| {
+                let mut shards = self.domain_of.iter().zip(states);
+                shards.any(|(of, state)| of == domain && *state == Offline)
+            };
+            let while_off =
+                |domain: &usize| self.after(states, Offline, |at| self.domain_of[at] == *domain);
+            for domain in self.domain_of.iter().filter(|one| has_lost_disk(one)) {
+                assert!(verdict >= while_off(domain), "half a domain: {case:?}");
+            }
+            for (shard, state) in states.iter().enumerate() {
+                let with = |state| self.after(states, state, |at| at == shard);
+                if *state == Missing {
+                    assert!(with(Stored).min(with(Offline)) >= verdict, "{case:?}");
+                } else if is_settled {
+                    assert!(with(Stored) >= verdict, "less damage: {case:?}");
+                }
+            }
+            let stored_outside = |domain: &usize| {
+                let shards = self.domain_of.iter().zip(states);
+                shards
+                    .filter(|(of, state)| *of != domain && **state == Stored)
                     .count()
             };
-            let expected = (0..3).all(|machine| stored_without(machine) >= 5)
-                || (0..3).any(|machine| {
-                    states[3 * machine..][..3] == [Offline; 3] && stored_without(machine) == 6
-                });
-            let verdict = super::writable(
-                Coding::new(5, 4).unwrap(),
-                3,
-                (0..9).map(|shard| (shard / 3, states[shard])),
-            );
-            assert_eq!(verdict != Writable::No, expected, "{states:?}");
+            let mut domains = self.domain_of.iter();
+            if verdict == Writable::Exposed {
+                assert!(is_settled || states.contains(&Offline), "late: {case:?}");
+                let is_no_worse_than_off = |domain: &usize| {
+                    while_off(domain) != Writable::No && stored_outside(domain) > self.data
+                };
+                assert!(domains.any(is_no_worse_than_off), "{case:?}");
+            } else if verdict != Writable::No {
+                let survives = |domain| stored_outside(domain) >= self.data;
+                assert!(domains.all(survives), "{case:?}");
+            }
+        }
+    }
+
+    /// All ways to spread `shards` over domains of at most `most` slots.
+    fn layouts(shards: usize, most: usize) -> Vec<Vec<usize>> {
+        if shards == 0 {
+            return vec![Vec::new()];
+        }
+        let beginning_with = |first: usize| {
+            let rests = layouts(shards - first, first).into_iter();
+            rests.map(move |rest| [vec![first], rest].concat())
+        };
+        (1..=most.min(shards)).flat_map(beginning_with).collect()
+    }
+
+    /// Copies are the codings with one data shard.
+    #[test]
+    fn less_damage_never_refuses_more_and_no_chunk_is_less_safe_than_with_a_domain_off() {
+        let mut cases = vec![
+            (vec![3, 3, 3], 5),
+            (vec![2, 2, 2, 2], 5),
+            (vec![3, 3, 1], 4),
+        ];
+        for shards in 2..=6 {
+            for sizes in layouts(shards, shards) {
+                cases.extend((1..shards).map(|data| (sizes.clone(), data)));
+            }
+        }
+        for (sizes, data) in cases {
+            let verdicts = Verdicts::new(&sizes, data);
+            for (states, verdict) in Verdicts::states(verdicts.domain_of.len()).zip(&verdicts.all) {
+                verdicts.check(&states, *verdict);
+            }
+        }
+    }
+
+    #[test]
+    fn the_draw_prefers_a_partition_that_survives_a_domain() {
+        let table = PartitionTable::new(1, 1, vec![row(&[0]), row(&[1])]).unwrap();
+        for safe in [0, 1] {
+            let judge = |row: &PartitionRow| {
+                if row.slots[0].current == disk(safe) {
+                    Writable::MeetsAckRule
+                } else {
+                    Writable::Exposed
+                }
+            };
+            let (_, verdict) = draw_by(&table, stamps().take(64), judge).unwrap();
+            assert_eq!(verdict, Writable::MeetsAckRule);
         }
     }
 

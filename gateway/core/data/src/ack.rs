@@ -129,6 +129,23 @@ impl AckRule {
         Some(Met { missing })
     }
 
+    /// Returns whether the rule is met, and the chunk need not wait for the disks that `is_awaited` selects. It must wait if
+    /// only their shards let it survive the loss of a failure domain.
+    pub(crate) fn can_do_without(
+        &self,
+        disks: &[(DiskId, bool)],
+        is_silent: impl Fn(DiskId) -> bool,
+        is_awaited: impl Fn(DiskId) -> bool,
+    ) -> bool {
+        let is_expected = |disk| is_awaited(disk) && !is_silent(disk);
+        let later = disks
+            .iter()
+            .map(|(disk, is_durable)| (*disk, *is_durable || is_expected(*disk)));
+        self.is_enough(disks, &is_silent)
+            && (self.writable(disks.iter().copied(), &is_silent) != Writable::Exposed
+                || self.writable(later, &is_silent) <= Writable::Exposed)
+    }
+
     fn is_enough(&self, disks: &[(DiskId, bool)], is_silent: impl Fn(DiskId) -> bool) -> bool {
         if planted(Bug::WeakAck) {
             return disks.iter().filter(|(_, durable)| *durable).count()
@@ -191,11 +208,11 @@ impl AckRule {
     /// Returns the earliest time at which the disks that had answered met the rule, or `None` if they never did.
     /// `answered` has the time of each answer. A failure domain that is late is not away.
     pub(crate) fn met_at(&self, answered: &[(DiskId, Option<Duration>)]) -> Option<Duration> {
+        let has_answered = |disk| (answered.iter()).any(|(one, at)| *one == disk && at.is_some());
         let is_met = |moment: &Duration| {
             let by_then = |at: Option<Duration>| at.is_some_and(|at| at <= *moment);
             let disks = answered.iter().map(|(disk, at)| (*disk, by_then(*at)));
-            self.evaluate(&disks.collect::<Vec<_>>(), |_| false)
-                .is_some()
+            self.can_do_without(&disks.collect::<Vec<_>>(), |_| false, has_answered)
         };
         let moments = answered.iter().filter_map(|(_, at)| *at);
         moments.filter(is_met).min()
@@ -264,7 +281,7 @@ mod tests {
     fn while_all_machines_answer_k_shards_remain_without_any_of_them() {
         let coding = Coding::new(5, 4).unwrap();
         assert!(three_machines_ack(coding, "ddd ddd dd-"));
-        for states in ["ddd dd- dd-", "ddd ddd ---", "ddd ddd ss-", "dds dds dds"] {
+        for states in ["ddd dd- dd-", "ddd ddd ---", "ddd dd- dds", "dds dds dds"] {
             assert!(!three_machines_ack(coding, states), "{states}");
         }
         assert!(three_machines_ack(coding.copies(), "d- d- -"));
@@ -275,7 +292,10 @@ mod tests {
     fn while_a_machine_is_away_one_spare_shard_suffices() {
         let coding = Coding::new(5, 4).unwrap();
         assert!(three_machines_ack(coding, "ddd sss ddd"));
+        assert!(three_machines_ack(coding, "ddd sds ddd"));
+        assert!(three_machines_ack(coding, "ddd s-s ddd"));
         assert!(!three_machines_ack(coding, "dd- sss ddd"));
+        assert!(!three_machines_ack(coding, "dds sds ddd"));
     }
 
     /// Judges a chunk of 5+4 on three machines, which lacks the shards `lacking` while the disks `silent` are.
@@ -309,9 +329,23 @@ mod tests {
         assert_eq!(redundancy(0..0, 0..3), Redundancy::Sufficient);
         assert_eq!(redundancy(0..1, 0..0), Redundancy::Sufficient);
         assert_eq!(redundancy(0..3, 0..3), Redundancy::Sufficient);
+        assert_eq!(redundancy(0..2, 0..2), Redundancy::Sufficient);
+        assert_eq!(redundancy(0..2, 0..0), Redundancy::Insufficient);
         for (lacking, silent) in [(0..3, 0..0), (0..3, 3..6), (0..1, 3..6), (2..4, 0..0)] {
             assert_eq!(redundancy(lacking, silent), Redundancy::Insufficient);
         }
+    }
+
+    #[test]
+    fn a_chunk_waits_for_the_disks_with_which_it_survives_a_machine() {
+        let mut rule = rule(Coding::new(5, 4).unwrap(), "node", |at| at as u64 / 3);
+        rule.placement.spread.per_domain = 3;
+        let six = disks(&std::array::from_fn::<_, 9, _>(|at| at >= 3));
+        let first = |count: u8| move |disk| (0..count).any(|at| FakeDisks::id(at) == disk);
+        assert!(!rule.can_do_without(&six, first(1), first(3)));
+        assert!(rule.can_do_without(&six, first(1), first(2)));
+        assert!(rule.can_do_without(&six, first(2), first(3)));
+        assert!(!rule.can_do_without(&six, first(0), first(0)));
     }
 
     #[test]

@@ -548,7 +548,7 @@ fn taking_part(lanes: &[Lane]) -> Vec<DiskId> {
     open.map(|lane| lane.disk).collect()
 }
 
-/// Marks the session if a chunk with shards on the `present` disks would not survive the loss of a node.
+/// Marks the upload if a chunk with shards on the `present` disks would not survive the loss of a node.
 async fn note_degraded(session: &Entered, rule: &AckRule, present: &[DiskId]) {
     if rule.depends_on_a_node(present) {
         Box::pin(session.mark_degraded()).await;

@@ -95,8 +95,8 @@ impl Sealing<'_> {
                 let missing = Vec::new();
                 return Some(ack::Met { missing });
             }
-            let now_met = self.rule.evaluate(&durable, is_silent);
-            if met_at.is_none() && now_met.is_some() {
+            let is_awaited = |disk| is_awaited(&durable, &failures, disk);
+            if met_at.is_none() && self.rule.can_do_without(&durable, is_silent, is_awaited) {
                 let grace = if buggify("grace-left-out") {
                     Duration::ZERO
                 } else {
@@ -151,20 +151,18 @@ impl Sealing<'_> {
             })
     }
 
-    /// Returns whether to give up the disks that have not answered although the ack rule is not met yet. A failure domain
-    /// whose last disks have stalled is away, and the rule may be met without it.
+    /// Returns whether to give up the disks that have not answered although the ack rule is not met yet. A disk that has
+    /// stalled is away, and the rule may be met without its failure domain.
     fn has_waited_enough(&self, durable: &[(DiskId, bool)], failures: &[Option<Failure>]) -> bool {
         let nodes = &self.path.nodes;
-        let is_awaited = |disk: DiskId| {
-            let mut all = durable.iter().zip(failures);
-            all.any(|((one, _), failure)| *one == disk && *failure == Some(Failure::Unreachable))
-        };
+        let is_awaited = |disk| is_awaited(durable, failures, disk);
         let has_stalled =
             |disk| !nodes.has_completed(disk, Completed::Write, tuning::SHARD_FINISH_STALL);
         let is_away =
             |disk| nodes.counts_as_offline(disk) || (is_awaited(disk) && has_stalled(disk));
         let waited = self.path.clock.monotonic().saturating_sub(self.begun);
-        waited >= tuning::SHARD_FINISH_PATIENCE || self.rule.evaluate(durable, is_away).is_some()
+        waited >= tuning::SHARD_FINISH_PATIENCE
+            || self.rule.can_do_without(durable, is_away, is_awaited)
     }
 
     /// Records the answer of a disk and returns its failure, if any. `met_at` is when the ack rule was met, if it has
@@ -218,12 +216,19 @@ impl Sealing<'_> {
     }
 }
 
+/// Returns whether a disk was asked to seal its shard, and has not answered.
+fn is_awaited(durable: &[(DiskId, bool)], failures: &[Option<Failure>], disk: DiskId) -> bool {
+    let mut all = durable.iter().zip(failures);
+    all.any(|((one, _), failure)| *one == disk && *failure == Some(Failure::Unreachable))
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
     use cairn_fakes::DiskFault;
     use cairn_model::DomainId;
+    use cairn_wire::metadata::entry::Command;
 
     use super::super::{ChunkDigests, ChunkSha256, ChunkWriter};
     use super::*;
@@ -236,7 +241,7 @@ mod tests {
         crc64nvme: 0,
     };
 
-    /// Opens a chunk of 3+3 on three machines with two disks each.
+    /// Opens a chunk on three machines, which share the disks equally.
     async fn open(rig: &Rig) -> ChunkWriter {
         let session = rig.sessions.enter().await.unwrap();
         let domain = DomainId(rig.bucket.domain);
@@ -244,13 +249,14 @@ mod tests {
         let mut writer = opened.await.unwrap();
         let mut cluster = rig.metadata.cluster();
         cluster.classes[0].domain = "node".to_owned();
-        for (at, disk) in (0..).zip(&mut cluster.disks) {
-            disk.node = at / 2;
+        let per_machine = cluster.disks.len() / 3;
+        for (at, disk) in cluster.disks.iter_mut().enumerate() {
+            disk.node = (at / per_machine) as u64;
         }
         let view = Arc::new(View::read(cluster).unwrap());
         writer.rule.view = view;
         writer.rule.placement.spread.level = cairn_model::DomainLevel::Node;
-        writer.rule.placement.spread.per_domain = 2;
+        writer.rule.placement.spread.per_domain = per_machine;
         writer
     }
 
@@ -285,6 +291,26 @@ mod tests {
             assert!(!rig.path.nodes.counts_as_offline(disk));
         }
         assert_eq!(writer.seal(DIGESTS).await.unwrap().missing.len(), 2);
+    }
+
+    #[tokio::test]
+    async fn a_machine_with_one_good_disk_of_three_gets_its_shard() {
+        let hangs = DiskFault::SealsLate(Duration::from_secs(3_600));
+        for fault in [DiskFault::Full, DiskFault::FailsFinish, hangs] {
+            let rig = Rig::new(5, 4, 9).await;
+            rig.disks.fault(0, fault);
+            rig.disks.fault(1, hangs);
+            let mut writer = open(&rig).await;
+            writer.push(vec![7; LENGTH].into()).await.unwrap();
+            let (passing, begun) = (rig.let_time_pass(), now(&rig));
+            let sealed = writer.seal(DIGESTS).await.unwrap();
+            passing.abort();
+            assert_eq!(sealed.missing.len(), 2, "{fault:?}");
+            let took = now(&rig) - begun;
+            assert!(took < 2 * tuning::SHARD_FINISH_STALL, "{took:?}");
+            let is_mark = |command: &Command| matches!(command, Command::MarkSessionDegraded(_));
+            assert!(rig.metadata.log().iter().any(is_mark));
+        }
     }
 
     #[tokio::test]
