@@ -70,7 +70,7 @@ struct Session {
     abandoned: AtomicBool,
     /// Whether the session accepts no further requests. The last guard to be dropped then ends it.
     retired: AtomicBool,
-    /// Set once the metadata knows that the session writes degraded chunks.
+    /// Set once the metadata knows that the session is a marker of degraded uploads.
     degraded: OnceCell<()>,
 }
 
@@ -117,6 +117,8 @@ pub struct Entered {
     sessions: Arc<Sessions>,
     /// The part of the held bytes that belongs to this guard.
     held: u64,
+    /// A guard of a marker session, once the request has written a degraded chunk. Clones share it.
+    marker: Arc<OnceCell<Entered>>,
 }
 
 impl Clone for Entered {
@@ -126,6 +128,7 @@ impl Clone for Entered {
             session: Arc::clone(&self.session),
             sessions: Arc::clone(&self.sessions),
             held: 0,
+            marker: Arc::clone(&self.marker),
         }
     }
 }
@@ -149,6 +152,7 @@ impl Entered {
             session: Arc::clone(session),
             sessions: Arc::clone(sessions),
             held: 0,
+            marker: Arc::default(),
         }
     }
 
@@ -331,6 +335,9 @@ impl Entered {
             self.sessions.metadata.pause(pause).await;
         }
         self.session.abandoned.store(true, Ordering::Release);
+        if let Some(marker) = self.marker.get() {
+            marker.session.abandoned.store(true, Ordering::Release);
+        }
         tracing::error!(
             session = self.session.id,
             operation,
@@ -391,11 +398,33 @@ fn check(reply: wire::Reply) -> Result<wire::Reply, CommitError> {
     }
 }
 
+/// What a session is used for.
+#[derive(Clone, Copy, Debug)]
+enum Purpose {
+    Requests,
+    /// It only tells the metadata that degraded uploads are running.
+    Marker,
+}
+
 #[derive(Debug, Default)]
 struct Held {
     current: Option<Arc<Session>>,
+    marker: Option<Arc<Session>>,
     retired: Vec<Arc<Session>>,
     closing: bool,
+}
+
+impl Held {
+    fn current(&mut self, purpose: Purpose) -> &mut Option<Arc<Session>> {
+        match purpose {
+            Purpose::Requests => &mut self.current,
+            Purpose::Marker => &mut self.marker,
+        }
+    }
+
+    fn open(&self) -> impl Iterator<Item = &Arc<Session>> {
+        self.current.iter().chain(&self.marker).chain(&self.retired)
+    }
 }
 
 /// Begins sessions, replaces the current one regularly, and ends those that no request uses.
@@ -449,7 +478,7 @@ impl Sessions {
         match Lease::current() {
             Some(entered) if !planted(Bug::JobOutsideLease) => Ok(entered),
             // The future for a new session is large, and most requests need none.
-            _ => match self.enter_current() {
+            _ => match self.enter_current(Purpose::Requests) {
                 Some(entered) => Ok(entered),
                 None => self.enter_newest().await,
             },
@@ -463,7 +492,11 @@ impl Sessions {
     /// As [`Sessions::enter`].
     #[boxed]
     pub async fn enter_newest(self: &Arc<Self>) -> Result<Entered, CommitError> {
-        if let Some(entered) = self.enter_current() {
+        self.enter_for(Purpose::Requests).await
+    }
+
+    async fn enter_for(self: &Arc<Self>, purpose: Purpose) -> Result<Entered, CommitError> {
+        if let Some(entered) = self.enter_current(purpose) {
             return Ok(entered);
         }
         // The time is limited for each caller, because a failed attempt takes long and the next caller repeats it.
@@ -476,7 +509,7 @@ impl Sessions {
                 ));
             }
         };
-        if let Some(entered) = self.enter_current() {
+        if let Some(entered) = self.enter_current(purpose) {
             return Ok(entered);
         }
         let session = self.begin().await?;
@@ -488,7 +521,7 @@ impl Sessions {
             ));
         }
         let entered = Entered::new(&session, self);
-        held.current = Some(session);
+        *held.current(purpose) = Some(session);
         Ok(entered)
     }
 
@@ -500,22 +533,27 @@ impl Sessions {
         }
     }
 
-    fn enter_current(self: &Arc<Self>) -> Option<Entered> {
+    fn enter_current(self: &Arc<Self>, purpose: Purpose) -> Option<Entered> {
         let mut held = self.held();
         self.retire_stale(&mut held);
-        let session = held.current.as_ref()?;
+        let session = held.current(purpose).as_ref()?;
         Some(Entered::new(session, self))
     }
 
     fn retire_stale(&self, held: &mut Held) {
         let now = self.clock.monotonic();
-        let stale = held.current.take_if(|session| {
-            now.saturating_sub(session.begun) >= session.lifetime()
+        let is_stale = |session: &Session, lifetime: Duration| {
+            now.saturating_sub(session.begun) >= lifetime
                 || session.operations.load(Ordering::Relaxed) >= limits::SESSION_OUTCOMES_MAX / 2
                 || session.abandoned.load(Ordering::Acquire)
                 || buggify("session-rotated")
-        });
-        if let Some(session) = stale {
+        };
+        let lifetime = Duration::from_secs(limits::SESSION_SECS);
+        let current = held.current.take_if(|one| is_stale(one, lifetime));
+        let marker = held
+            .marker
+            .take_if(|one| is_stale(one, tuning::MARKER_SESSION));
+        for session in current.into_iter().chain(marker) {
             self.retire(held, session);
         }
     }
@@ -560,7 +598,12 @@ impl Sessions {
     pub async fn keep(&self, tasks: &TaskBoard) {
         let status = tasks.task("sessions");
         loop {
-            let tick = self.clock.tick(tuning::KEEP_ALIVE);
+            let has_marker = self.held().marker.is_some();
+            let tick = if has_marker {
+                self.clock.sleep(tuning::MARKER_SESSION)
+            } else {
+                self.clock.tick(tuning::KEEP_ALIVE)
+            };
             tokio::select! {
                 () = tick => {}
                 () = self.idle.notified() => {}
@@ -578,14 +621,7 @@ impl Sessions {
     /// Sends a keep-alive for all open sessions. Otherwise the leader would expire a session whose only upload is long
     /// and sends no commands.
     async fn send_keep_alives(&self) -> Result<(), MetadataError> {
-        let open: Vec<u64> = {
-            let held = self.held();
-            held.current
-                .iter()
-                .chain(&held.retired)
-                .map(|session| session.id)
-                .collect()
-        };
+        let open: Vec<u64> = self.held().open().map(|session| session.id).collect();
         if open.is_empty() {
             return Ok(());
         }
@@ -598,7 +634,7 @@ impl Sessions {
         {
             let mut held = self.held();
             held.closing = true;
-            if let Some(session) = held.current.take() {
+            for session in held.current.take().into_iter().chain(held.marker.take()) {
                 self.retire(&mut held, session);
             }
         }

@@ -18,8 +18,8 @@ pub(crate) const OUTCOME_WAIT: Duration = Duration::from_secs(15);
 pub(crate) const METADATA_PAUSE: Duration = Duration::from_millis(25);
 /// Longest pause between two attempts at a metadata call.
 pub(crate) const METADATA_PAUSE_MAX: Duration = Duration::from_millis(800);
-/// Attempts to learn the outcome of a command before its request is answered with "unknown".
-pub const RESOLVE_PATIENCE: u32 = 8;
+/// Attempts to learn the outcome of a command before its request is answered with "unknown". They outlast an election.
+pub const RESOLVE_PATIENCE: u32 = METADATA_ATTEMPTS;
 /// Attempts to learn the outcome of a command before its session is left to expire.
 pub(crate) const RESOLVE_ATTEMPTS: u32 = 64;
 
@@ -106,8 +106,8 @@ pub(crate) const TABLE_CACHE_MAX: u64 = 256 << 20;
 /// Attempts at one piece, each with a newer view or a newer chunk row.
 pub(crate) const READ_ATTEMPTS: u32 = 4;
 
-/// For how long a session with degraded chunks accepts new requests. No node may be stopped until it has ended.
-pub(crate) const DEGRADED_SESSION: Duration = Duration::from_secs(10);
+/// For how long further degraded uploads share a marker session. No node may be stopped until it has ended.
+pub(crate) const MARKER_SESSION: Duration = Duration::from_secs(3);
 /// How often the gateway sends keep-alives for its open sessions.
 pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
@@ -141,6 +141,10 @@ pub(crate) const WRITE_QUEUE_LOOK: Duration = Duration::from_secs(2);
 pub(crate) const MEMORY_OVERDUE: Duration = Duration::from_secs(10);
 /// How often a slow upload that holds the memory of fast clients checks whether they need it.
 pub(crate) const MEMORY_LOOK: Duration = Duration::from_millis(250);
+/// The time for the second cell of an upload that has waited for memory. A fast client has sent that cell already.
+pub(crate) const QUEUED_CELL_WAIT: Duration = Duration::from_millis(100);
+/// Longest wait of a request for the memory of its response. Some clients give up after 30 seconds.
+pub(crate) const RESPONSE_PATIENCE: Duration = Duration::from_secs(20);
 /// Longest wait of an upload for memory. Clients give up after a minute.
 pub(crate) const MEMORY_PATIENCE: Duration = Duration::from_secs(50);
 

@@ -1,35 +1,33 @@
-//! Tells the metadata that a session writes chunks which would not survive the loss of a node.
+//! Tells the metadata that uploads are writing chunks which would not survive the loss of a node.
 //!
 //! Such a chunk has no row until its upload commits, which can be long after the missing node has returned. No node may
-//! be stopped until the session has ended.
+//! be stopped while a marked session is open. Downloads and jobs can keep the session of an upload open for an hour, so
+//! the mark goes to a separate *marker session*, which only degraded uploads hold.
 
-use std::time::Duration;
-
-use cairn_model::limits;
 use cairn_wire::metadata::MarkSessionDegraded;
 use cairn_wire::metadata::entry::Command;
 
-use super::{Entered, Session};
-use crate::tuning;
-
-impl Session {
-    /// For how long the session accepts new requests.
-    pub(super) fn lifetime(&self) -> Duration {
-        if self.degraded.initialized() {
-            tuning::DEGRADED_SESSION
-        } else {
-            Duration::from_secs(limits::SESSION_SECS)
-        }
-    }
-}
+use super::{Entered, Purpose};
+use crate::metadata::CommitError;
 
 impl Entered {
-    /// Marks the session, unless it is marked already. A failure is no reason to refuse the upload, whose next step tries again.
+    /// Holds a marker session until this guard and its clones are dropped. A failure is no reason to refuse the upload,
+    /// whose next step tries again.
     pub(crate) async fn mark_degraded(&self) {
-        let command = Command::MarkSessionDegraded(MarkSessionDegraded {});
-        let mark = async || self.propose(command).await.map(drop);
-        if let Err(error) = self.session.degraded.get_or_try_init(mark).await {
-            tracing::debug!(%error, "the session could not be marked as degraded");
+        if let Err(error) = self.marker.get_or_try_init(|| self.enter_marker()).await {
+            tracing::debug!(%error, "the upload could not be marked as degraded");
         }
+    }
+
+    async fn enter_marker(&self) -> Result<Self, CommitError> {
+        let marker = self.sessions.enter_for(Purpose::Marker).await?;
+        let mark = async || {
+            // The loop that keeps the sessions retires a marker sooner than its next round.
+            self.sessions.idle.notify_one();
+            let command = Command::MarkSessionDegraded(MarkSessionDegraded {});
+            marker.propose(command).await.map(drop)
+        };
+        marker.session.degraded.get_or_try_init(mark).await?;
+        Ok(marker)
     }
 }

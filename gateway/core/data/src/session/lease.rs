@@ -48,9 +48,10 @@ impl Lease {
         })
     }
 
-    /// Returns a guard of the session.
+    /// Returns a guard of the session. It is no clone, because the lease would keep the marker of a degraded upload.
     pub fn session(&self) -> Entered {
-        lock(&self.session).clone()
+        let held = lock(&self.session);
+        Entered::new(&held.session, &held.sessions)
     }
 
     /// Notes that a newer session holds the job. Work that goes on leaves the old one as long reads and uploads do.

@@ -31,7 +31,7 @@ impl Sessions {
     pub fn occupied(&self) -> Occupied {
         let now = self.clock.monotonic();
         let held = self.held();
-        let open = || held.retired.iter().chain(&held.current);
+        let open = || held.open();
         let oldest = open().min_by_key(|session| session.id);
         let bytes = |session: &super::Session| session.held.load(Ordering::Relaxed);
         Occupied {

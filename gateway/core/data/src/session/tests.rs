@@ -57,6 +57,30 @@ async fn one_session_serves_a_minute_and_its_numbers_are_unique() {
     assert_eq!(world.fake.open_sessions(), [one.id()]);
 }
 
+#[tokio::test]
+async fn only_the_degraded_upload_keeps_its_mark() {
+    let world = world();
+    let download = world.sessions.enter().await.unwrap();
+    let job = Lease::new(world.sessions.enter().await.unwrap());
+    let uploads = [world.sessions.enter().await.unwrap(), job.session()];
+    for upload in &uploads {
+        let chunk_writer = upload.clone();
+        chunk_writer.mark_degraded().await;
+    }
+    let is_mark = |command: &&Command| matches!(command, Command::MarkSessionDegraded(_));
+    assert_eq!(world.fake.log().iter().filter(is_mark).count(), 1);
+    assert!(!download.session.degraded.initialized());
+    settle().await;
+    world.clock.advance(tuning::MARKER_SESSION);
+    for upload in uploads {
+        settle().await;
+        assert_eq!(world.fake.open_sessions().len(), 2);
+        drop(upload);
+    }
+    settle().await;
+    assert_eq!(world.fake.open_sessions(), [download.id()]);
+}
+
 /// A restore ends every session and begins a new generation. A gateway that was running before it recovers.
 #[tokio::test]
 async fn a_gateway_of_an_older_generation_is_refused_once_and_begins_a_new_session() {
@@ -191,7 +215,8 @@ async fn an_unresolved_outcome_is_returned_as_unknown_and_keeps_the_session_open
     drop(entered);
     world.sessions.retire_stale(&mut world.sessions.held());
     // The session was replaced because of its age, but it must not end while the outcome is being resolved.
-    world.clock.advance(MINUTE - tuning::METADATA_PAUSE_MAX * 7);
+    let passed = tuning::METADATA_PAUSE_MAX * (tuning::RESOLVE_PATIENCE - 1);
+    world.clock.advance(MINUTE - passed);
     assert_eq!(world.fake.open_sessions(), [id]);
     for _ in 0..4 {
         settle().await;
