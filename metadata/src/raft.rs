@@ -29,7 +29,7 @@
 //! | [`network`], [`transport`] | call other members |
 //! | [`receiving`], [`appending`] | answer their calls |
 //! | [`sending`], [`transfer`] | send and receive snapshots |
-//! | [`handover`] | gives the leadership to another voter |
+//! | [`handover`], [`failover`] | give the leadership to another voter, and replace a leader whose process has ended |
 //! | [`members`], [`forced`] | change the members, or make one voter a cluster of its own |
 //! | [`standing`] | notices that the files of a member went back in time |
 //! | [`rejoin`], [`set_aside`], [`fence`] | rebuild a member with unusable files from the other voters |
@@ -55,6 +55,7 @@ mod commit;
 mod conflicts;
 mod disk_counters;
 mod errors;
+mod failover;
 mod fence;
 mod forced;
 mod gateways;

@@ -37,7 +37,7 @@ use super::transfer::Transfers;
 use super::transport::{Peers, RaftTransport};
 use super::types::{Raft, RaftMembership, RaftNode, RaftVote, TypeConfig, position};
 use super::vitals::{self, Vitals};
-use super::{StateMachine, lost_rows, rejoin, scrubbing, stall};
+use super::{StateMachine, failover, lost_rows, rejoin, scrubbing, stall};
 use crate::journal::Journal;
 use crate::keys::Keys;
 use crate::snapshot::{RowStream, Shelf};
@@ -75,7 +75,7 @@ pub(super) struct Inner {
     pub(super) changing: tokio::sync::Mutex<()>,
     /// The voter that should lead instead, while this leader hangs. A hanging leader may not learn that another one was
     /// elected.
-    successor: Mutex<Option<u64>>,
+    successor: watch::Sender<Option<u64>>,
     /// The free space of the own disk.
     pub(super) room: Own,
     pub(super) vitals: Vitals,
@@ -209,7 +209,7 @@ impl RaftHost {
             clocks: Clocks::default(),
             gateways,
             changing: tokio::sync::Mutex::default(),
-            successor: Mutex::default(),
+            successor: watch::Sender::new(None),
             room: Own::default(),
             vitals: Vitals::default(),
             entropy,
@@ -246,6 +246,7 @@ impl RaftHost {
         tokio::spawn(Comparer::new(self.weak()).run());
         tokio::spawn(watch_clocks(self.weak()));
         tokio::spawn(super::idle_heartbeats::run(self.weak()));
+        tokio::spawn(failover::watch(self.weak()));
         tokio::spawn(stall::watch(self.weak()));
         tokio::spawn(vitals::watch(self.weak()));
         tokio::spawn(scrubbing::run(self.weak(), self.inner.clock.clone()));
@@ -475,7 +476,7 @@ impl RaftHost {
 
     /// The voter that clients should ask while this leader hangs. The inner option is `None` if its address is unknown.
     pub(super) fn successor(&self) -> Option<Option<Member>> {
-        let successor = (*lock(&self.inner.successor))?;
+        let successor = (*self.inner.successor.borrow())?;
         let voters = self.members().voters;
         Some(voters.into_iter().find(|voter| voter.id == successor))
     }
@@ -483,8 +484,21 @@ impl RaftHost {
     /// Sets the voter that should lead instead, or `None` if this leader works. Returns whether it has just begun to
     /// hang.
     pub(super) fn set_successor(&self, successor: Option<u64>) -> bool {
-        let before = std::mem::replace(&mut *lock(&self.inner.successor), successor);
-        before.is_none() && successor.is_some()
+        let begins = |known: &mut Option<u64>| {
+            std::mem::replace(known, successor).is_none() && known.is_some()
+        };
+        self.inner.successor.send_if_modified(begins)
+    }
+
+    /// Completes when this leader hangs.
+    pub(super) async fn until_hanging(&self) {
+        // The sender lives as long as the host.
+        let _ = self
+            .inner
+            .successor
+            .subscribe()
+            .wait_for(Option::is_some)
+            .await;
     }
 
     /// Whether this member believes that it leads.
@@ -500,7 +514,7 @@ impl RaftHost {
         let watch = self.inner.raft.metrics();
         let metrics = watch.borrow_watched();
         let leads = metrics.running_state.is_ok() && metrics.state == ServerState::Leader;
-        let hangs = lock(&self.inner.successor).is_some();
+        let hangs = self.inner.successor.borrow().is_some();
         (leads && !hangs && !self.is_stopped()).then_some(metrics.current_term)
     }
 
@@ -529,7 +543,7 @@ impl RaftHost {
         RaftMetrics {
             node_id: self.inner.settings.node_id,
             term: metrics.current_term,
-            leader: lock(&self.inner.successor).or(metrics.current_leader),
+            leader: self.inner.successor.borrow().or(metrics.current_leader),
             last_index: metrics.last_log_index,
             applied,
             synced,

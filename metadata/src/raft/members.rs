@@ -96,6 +96,11 @@ impl RaftHost {
         Members { voters, learners }
     }
 
+    /// See [`RaftTransport::are_linked`](super::RaftTransport::are_linked).
+    pub(crate) async fn are_linked(&self, one: &Member, other: &Member) -> bool {
+        self.inner.peers.transport.are_linked(one, other).await
+    }
+
     pub(super) fn membership(&self) -> RaftMembership {
         use openraft::async_runtime::watch::WatchReceiver;
         let watch = self.inner.raft.metrics();

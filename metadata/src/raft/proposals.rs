@@ -102,6 +102,8 @@ impl RaftHost {
             () = self.inner.clock.sleep(self.inner.settings.propose_timeout) => {
                 return Err(ProposeError::Unknown);
             }
+            // The caller learns the outcome from the next leader.
+            () = self.until_hanging() => return Err(ProposeError::Unknown),
         };
         match written {
             Some(Ok(response)) => Ok(response.data.0),

@@ -11,9 +11,15 @@ use std::time::Duration;
 
 use super::host::{RaftHost, WeakHost};
 use super::lateness::Lateness;
+use super::vitals::Standstill;
 
 /// How often the leader is checked.
-const EVERY: Duration = Duration::from_secs(1);
+const ROUND: Duration = Duration::from_millis(200);
+const ROUNDS_PER_SECOND: u32 = 5;
+/// The rounds for which the leader's journal may store nothing that the other voters have stored, unless its disk is busy.
+const JOURNAL_ROUNDS: u32 = 2 * ROUNDS_PER_SECOND;
+/// How long a disk counts as busy after a write of a second or more. Only [`STALL_MAX`] applies to a busy disk.
+const BUSY_FOR: Duration = Duration::from_secs(60);
 /// How long a leader may apply none of the committed entries before it counts as hanging.
 const STALL_MAX: Duration = Duration::from_secs(5);
 
@@ -32,17 +38,11 @@ impl Stall {
         }
     }
 
-    fn note_keeping_up(&mut self) {
-        self.behind = None;
-        self.lateness.observe(None);
-    }
-
-    /// Whether the leader hangs: it has applied no entry after `applied` for too long, though a majority of the
-    /// `voters` has later entries. `matched` has the last entry of every other voter.
+    /// Whether the leader hangs: it [is behind](is_behind), and has applied no entry for too long. Called once a second.
     fn hangs(&mut self, applied: u64, voters: usize, matched: &[u64], now: Duration) -> bool {
-        let ahead = matched.iter().filter(|index| **index > applied).count();
-        if ahead <= voters / 2 {
-            self.note_keeping_up();
+        if !is_behind(applied, voters, matched) {
+            self.behind = None;
+            self.lateness.observe(None);
             return false;
         }
         self.lateness.observe(Some(applied));
@@ -58,14 +58,57 @@ impl Stall {
     }
 }
 
+/// Whether a majority of the `voters` has entries after `applied`. `matched` has the last entry of every other voter.
+fn is_behind(applied: u64, voters: usize, matched: &[u64]) -> bool {
+    matched.iter().filter(|index| **index > applied).count() > voters / 2
+}
+
+/// Tells a journal that stops suddenly from a journal on a busy disk. It counts rounds, so a pause of the machine is no evidence.
+#[derive(Debug, Default)]
+struct JournalStall {
+    waiting: Standstill,
+    /// The rounds that the current write has lasted.
+    waited: u32,
+    waiting_behind: Standstill,
+    busy_until: Duration,
+}
+
+impl JournalStall {
+    /// Notes a round, with the number of the journal's unfinished `write`. Members that do not lead do so too.
+    fn observe(&mut self, write: Option<u64>, now: Duration) {
+        let before = std::mem::replace(&mut self.waited, self.waiting.observe(write));
+        if self.waited == 0 && before >= ROUNDS_PER_SECOND {
+            self.busy_until = now + BUSY_FOR;
+        }
+    }
+
+    /// Whether the journal hangs. `write` is set only while the leader is behind the other voters.
+    fn hangs(&mut self, write: Option<u64>, now: Duration) -> bool {
+        self.waiting_behind.observe(write) >= JOURNAL_ROUNDS && now >= self.busy_until
+    }
+}
+
 /// The task that checks this member while it leads, for as long as the host exists.
 pub(super) async fn watch(host: WeakHost) {
-    let mut stall = Stall::new();
-    loop {
+    let (mut stall, mut journal_stall) = (Stall::new(), JournalStall::default());
+    let mut applies_nothing = false;
+    for round in (0..ROUNDS_PER_SECOND).cycle() {
         let Some(running) = host.get().filter(|running| !running.is_stopped()) else {
             return;
         };
-        let successor = find_successor(&running, &mut stall);
+        let (journal, now) = (&running.inner.journal, running.inner.clock.monotonic());
+        let write = journal.is_busy().then(|| journal.usage().groups);
+        let progress = Progress::of(&running);
+        let matched: Vec<u64> = progress.matched.iter().map(|(index, _)| *index).collect();
+        if round == 0 {
+            applies_nothing = stall.hangs(progress.applied, progress.voters, &matched, now);
+        }
+        let is_behind = is_behind(progress.applied, progress.voters, &matched);
+        journal_stall.observe(write, now);
+        let hangs =
+            journal_stall.hangs(write.filter(|_| is_behind), now) || applies_nothing && is_behind;
+        let longest_log = progress.matched.iter().max().map(|(_, voter)| *voter);
+        let successor = longest_log.filter(|_| hangs);
         if let (true, Some(successor)) = (running.set_successor(successor), successor) {
             tracing::error!(
                 successor,
@@ -73,36 +116,36 @@ pub(super) async fn watch(host: WeakHost) {
             );
             let _ = running.hand_over(successor).await;
         }
-        let sleep = running.inner.clock.next_round(EVERY);
+        let sleep = running.inner.clock.next_round(ROUND);
         drop(running);
         sleep.await;
     }
 }
 
-/// If this leader hangs, the voter with the longest log, which should lead instead.
-fn find_successor(host: &RaftHost, stall: &mut Stall) -> Option<u64> {
-    use openraft::async_runtime::watch::WatchReceiver;
-    let watch = host.inner.raft.metrics();
-    let metrics = watch.borrow_watched();
-    let me = host.inner.settings.node_id;
-    let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
-    let Some(replication) = &metrics.replication else {
-        stall.note_keeping_up();
-        return None;
-    };
-    let others = voters.iter().filter(|voter| **voter != me);
-    let matched =
-        others.filter_map(|voter| Some((replication.get(voter)?.as_ref()?.index, *voter)));
-    let matched: Vec<(u64, u64)> = matched.collect();
-    let indexes: Vec<u64> = matched.iter().map(|(index, _)| *index).collect();
-    let applied = metrics.last_applied.map_or(0, |id| id.index);
-    let now = host.inner.clock.monotonic();
-    let hangs = stall.hangs(applied, voters.len(), &indexes, now);
-    matched
-        .into_iter()
-        .max()
-        .filter(|_| hangs)
-        .map(|(_, voter)| voter)
+/// How far this member and its followers are.
+struct Progress {
+    applied: u64,
+    voters: usize,
+    /// The last entry and the id of every other voter. It is empty unless this member leads.
+    matched: Vec<(u64, u64)>,
+}
+
+impl Progress {
+    fn of(host: &RaftHost) -> Self {
+        use openraft::async_runtime::watch::WatchReceiver;
+        let watch = host.inner.raft.metrics();
+        let metrics = watch.borrow_watched();
+        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
+        let others = voters
+            .iter()
+            .filter(|id| **id != host.inner.settings.node_id);
+        let last = |voter: &u64| Some(metrics.replication.as_ref()?.get(voter)?.as_ref()?.index);
+        Self {
+            applied: metrics.last_applied.map_or(0, |id| id.index),
+            voters: voters.len(),
+            matched: others.filter_map(|id| Some((last(id)?, *id))).collect(),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -137,5 +180,26 @@ mod tests {
             });
             assert_eq!(found, first);
         }
+    }
+
+    /// The first round in which the journal hangs. Its writes take so many rounds, and the leader is behind from `behind_from`.
+    fn hang_of(writes: &[u32], behind_from: u32) -> Option<u32> {
+        let mut stall = JournalStall::default();
+        let writes = (0_u64..).zip(writes);
+        let rounds = writes.flat_map(|(write, rounds)| (0..*rounds).map(move |_| Some(write)));
+        (0..).zip(rounds).find_map(|(round, write)| {
+            stall.observe(write, round * ROUND);
+            let behind = write.filter(|_| round >= behind_from);
+            stall.hangs(behind, round * ROUND).then_some(round)
+        })
+    }
+
+    #[test]
+    fn only_a_journal_that_stops_suddenly_and_alone_hangs_after_two_seconds() {
+        assert_eq!(hang_of(&[1, 2, 100], 0), Some(3 + JOURNAL_ROUNDS));
+        assert_eq!(hang_of(&[20], 15), None, "all disks have paused");
+        assert_eq!(hang_of(&[7, 20, 1, 24, 9, 20], 0), None, "a busy disk");
+        let recovered = [[7].as_slice(), &[1; 300], &[100]].concat();
+        assert_eq!(hang_of(&recovered, 0), Some(307 + JOURNAL_ROUNDS));
     }
 }

@@ -31,6 +31,16 @@ pub trait RaftTransport: Send + Sync + 'static {
     /// # Errors
     /// See [`TransportError`].
     async fn call(&self, target: &Member, call: Bytes) -> Result<Bytes, TransportError>;
+
+    /// Whether the process of a member is known to have ended. Silence is no proof of that.
+    fn has_stopped(&self, _member: u64) -> bool {
+        false
+    }
+
+    /// Tests whether two members reach each other now, without a third one. The caller must limit the time.
+    async fn are_linked(&self, _one: &Member, _other: &Member) -> bool {
+        false
+    }
 }
 
 /// The transport, this member's identity, and what the other members have reported.

@@ -64,14 +64,14 @@ impl Vitals {
 
 /// Counts the rounds in a row that have seen the same value.
 #[derive(Debug, Default)]
-struct Standstill {
+pub(super) struct Standstill {
     value: Option<u64>,
     rounds: u32,
 }
 
 impl Standstill {
     /// Returns how many earlier rounds in a row have seen `value`. `None` stands for no waiting, and never counts.
-    fn observe(&mut self, value: Option<u64>) -> u32 {
+    pub(super) fn observe(&mut self, value: Option<u64>) -> u32 {
         let is_same = value.is_some() && value == self.value;
         self.value = value;
         self.rounds = if is_same {

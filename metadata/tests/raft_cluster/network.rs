@@ -39,6 +39,8 @@ struct Lines {
     hosts: BTreeMap<u64, RaftHost>,
     /// Blocked connections, as (from, to).
     cut: BTreeSet<(u64, u64)>,
+    /// Who believes that whose process has ended, as (observer, member).
+    exits: BTreeSet<(u64, u64)>,
     weather: Weather,
     random: SimEntropy,
     /// How many bytes of snapshots were delivered.
@@ -67,6 +69,7 @@ impl Exchange {
         Self(Arc::new(Mutex::new(Lines {
             hosts: BTreeMap::new(),
             cut: BTreeSet::new(),
+            exits: BTreeSet::new(),
             weather: Weather::default(),
             random: SimEntropy::new(seed),
             piece_bytes: 0,
@@ -84,6 +87,11 @@ impl Exchange {
 
     pub(crate) fn disconnect(&self, id: u64) {
         self.0.lock().unwrap().hosts.remove(&id);
+    }
+
+    /// Makes the transport of `observer` report that the process of `member` has ended.
+    pub(crate) fn report_exit(&self, observer: u64, member: u64) {
+        self.0.lock().unwrap().exits.insert((observer, member));
     }
 
     pub(crate) fn weather(&self, weather: Weather) {
@@ -227,5 +235,10 @@ impl RaftTransport for Caller {
         }
         self.exchange.host(to, from)?;
         answered.map_err(|error| TransportError(error.to_string()))
+    }
+
+    fn has_stopped(&self, member: u64) -> bool {
+        let lines = self.exchange.0.lock().unwrap();
+        lines.exits.contains(&(self.from, member))
     }
 }

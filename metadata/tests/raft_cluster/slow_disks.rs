@@ -14,10 +14,10 @@ use std::time::Duration;
 pub(crate) struct Gate(Arc<(Mutex<bool>, Condvar)>);
 
 /// Keeps the gate closed until it is dropped.
-struct Closed(Gate);
+pub(crate) struct Closed(Gate);
 
 impl Gate {
-    fn close(&self) -> Closed {
+    pub(crate) fn close(&self) -> Closed {
         *self.0.0.lock().unwrap() = true;
         Closed(self.clone())
     }

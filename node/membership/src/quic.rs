@@ -141,6 +141,18 @@ impl RaftTransport for RaftClient {
             .await
             .map_err(|error| TransportError(error.to_string()))
     }
+
+    fn has_stopped(&self, member: u64) -> bool {
+        let pool = self.0.get();
+        pool.is_some_and(|pool| pool.has_stopped(NodeId(member)))
+    }
+
+    async fn are_linked(&self, one: &Member, other: &Member) -> bool {
+        match self.0.get() {
+            Some(pool) => pool.are_linked(NodeId(one.id), NodeId(other.id)).await,
+            None => false,
+        }
+    }
 }
 
 /// Hands the Raft calls of other voters to the replica of this process.

@@ -43,6 +43,7 @@ pub fn process_usage(board: &HealthBoard) -> Option<wire::ProcessUsage> {
 pub fn message(fault: Fault) -> wire::Fault {
     let mut message = wire::Fault {
         kind: fault.kind.name().to_owned(),
+        cause: fault.kind.cause().to_owned(),
         part: fault.part,
         problem: fault.problem,
         remedy: fault.remedy,
@@ -62,6 +63,7 @@ pub(crate) fn bounded(mut health: wire::Health) -> wire::Health {
 fn shorten(fault: &mut wire::Fault) {
     for (text, len_max) in [
         (&mut fault.kind, limits::FAULT_PART_LEN_MAX),
+        (&mut fault.cause, limits::FAULT_PART_LEN_MAX),
         (&mut fault.part, limits::FAULT_PART_LEN_MAX),
         (&mut fault.problem, limits::FAULT_TEXT_LEN_MAX),
         (&mut fault.remedy, limits::FAULT_TEXT_LEN_MAX),
@@ -80,6 +82,7 @@ mod tests {
         let long = "€".repeat(limits::FAULT_TEXT_LEN_MAX);
         let fault = wire::Fault {
             kind: long.clone(),
+            cause: long.clone(),
             part: long.clone(),
             problem: long.clone(),
             remedy: long,

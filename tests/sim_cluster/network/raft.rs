@@ -42,4 +42,14 @@ impl RaftTransport for RaftLines {
             Err(Loss::NoAnswer) => Err(TransportError("there was no response".to_owned())),
         }
     }
+
+    fn has_stopped(&self, member: u64) -> bool {
+        // Behind a blocked connection, the end of a process looks like silence.
+        let is_running = self.network.lines().there.contains_key(&member);
+        !is_running && !self.network.is_cut(member, self.process.id)
+    }
+
+    async fn are_linked(&self, one: &Member, other: &Member) -> bool {
+        !self.network.is_cut(one.id, other.id) && !self.network.is_cut(other.id, one.id)
+    }
 }

@@ -9,7 +9,8 @@
 //! ```
 //!
 //! A task watches each connection. It tests a direct connection with large packets, and replaces a relayed connection as
-//! soon as a direct one can be established.
+//! soon as a direct one can be established. The task of a member's connection for commands also waits for the end of that
+//! member's process.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -60,7 +61,7 @@ struct State {
     current: Option<Current>,
     connections: u64,
     is_on_this_machine: bool,
-    /// Whether the node has closed the last connection because it stops.
+    /// Whether the last connection has ended because the process of the node has.
     has_stopped: bool,
     /// The attempts that have failed in a row.
     failures: u32,
@@ -149,7 +150,7 @@ impl Connector {
         self.state().is_on_this_machine
     }
 
-    /// Whether the node has said that it stops, and was not reached since.
+    /// Whether the node has said that it stops or has closed its port, and was not reached since.
     pub(super) fn has_stopped(&self) -> bool {
         self.state().has_stopped
     }
@@ -173,11 +174,21 @@ impl Connector {
         };
         state.current = None;
         if self.detours.is_some() && is_orderly_stop(&reason) {
-            state.has_stopped = true;
-            state.not_before = self.now().saturating_add(tuning::STOPPED_FOR);
-            state.why = "the node has stopped".to_owned();
+            self.note_stop(&mut state);
         }
         None
+    }
+
+    /// Makes the calls in progress fail, and those of the next moments too.
+    fn note_stop(&self, state: &mut State) {
+        if let Some(current) = state.current.take() {
+            Close::Ending.close(&current.link.connection);
+        }
+        state.has_stopped = true;
+        state.not_before = self.now().saturating_add(tuning::STOPPED_FOR);
+        "the node has stopped".clone_into(&mut state.why);
+        // The loops of an idle process must react too.
+        self.dialer.local.clock.note_activity();
     }
 
     /// Returns the connection, or the reason why no attempt is due.
@@ -377,10 +388,31 @@ async fn watch_link(connector: Weak<Connector>, link: Link) {
         biased;
         _ = link.connection.closed() => {}
         () = work => {}
+        Some(()) = watch_process(&connector, &link) => {}
     }
     if let Some(connector) = connector.upgrade() {
         connector.living();
     }
+}
+
+/// Ends all connections to a member once its process has ended. Returns `None` if `link` cannot show that.
+async fn watch_process(connector: &Weak<Connector>, link: &Link) -> Option<()> {
+    let paths = match &connector.upgrade()?.detours {
+        Some(Detours {
+            paths,
+            channel: Channel::Commands,
+        }) if link.relay.is_none() => Weak::clone(paths),
+        _ => return None,
+    };
+    link.tcp.as_ref()?.until_process_ends().await;
+    tracing::info!(
+        node = link.peer.node.0,
+        "the process of this node has ended"
+    );
+    for peer in paths.upgrade()?.connections(link.peer.node)?.all() {
+        peer.connector.note_stop(&mut peer.connector.state());
+    }
+    Some(())
 }
 
 /// Replaces a relayed connection by a direct one.

@@ -44,7 +44,7 @@ struct Relays {
 }
 
 impl Paths {
-    fn connections(&self, node: NodeId) -> Option<Connections> {
+    pub(super) fn connections(&self, node: NodeId) -> Option<Connections> {
         let members = read_lock(&self.members);
         let (_, connections) = members.get(&node)?;
         Some(connections.clone())

@@ -17,6 +17,7 @@ use cairn_world::{Clock, lock, read_lock, write_lock};
 use super::endpoint::Endpoint;
 use super::paths::BrokenLink;
 use super::peer::RemotePeer;
+use super::relay;
 use crate::liveness::{LastAnswer, LatePings, PING_EVERY, PING_TIMEOUT};
 
 /// The connections to one member. They are established when they are first used.
@@ -107,6 +108,13 @@ impl Pool {
         })
     }
 
+    /// Whether the process of a member is known to have ended, and no new one was reached since. Silence never counts.
+    #[must_use]
+    pub fn has_stopped(&self, node: NodeId) -> bool {
+        self.connections(node)
+            .is_some_and(|connections| connections.commands.connector.has_stopped())
+    }
+
     /// Whether a member responds to pings, but lastingly later than the other members.
     #[must_use]
     pub fn is_slow(&self, node: NodeId) -> bool {
@@ -146,6 +154,18 @@ impl Pool {
     #[must_use]
     pub fn broken_links(&self) -> Vec<BrokenLink> {
         self.endpoint.paths.broken_links()
+    }
+
+    /// Tests whether two members exchange packets without a relay. One of them may be this process, and a direct link from
+    /// this process to either of them suffices. The caller must limit the time.
+    pub async fn are_linked(&self, one: NodeId, other: NodeId) -> bool {
+        let dialer = self.endpoint.dialer();
+        let probe = |from, to| relay::probe(&dialer, &self.endpoint.paths, from, to);
+        tokio::select! {
+            Some(()) = probe(one, other) => true,
+            Some(()) = probe(other, one) => true,
+            else => false,
+        }
     }
 
     /// Whether a member was absent and has responded again after `moment` of the monotonic clock.

@@ -73,6 +73,21 @@ pub(super) async fn dial(
     })
 }
 
+/// Succeeds if packets pass directly between the members `from` and `to` now, in both directions. `from` is this process,
+/// or else relays a handshake with `to`. The caller must limit the time.
+pub(super) async fn probe(dialer: &Dialer, paths: &Paths, from: NodeId, to: NodeId) -> Option<()> {
+    let me = dialer.local.identity.me().node;
+    if from == me {
+        let echo = Call::Echo(vec![0; usize::from(tunnel::PACKET_LEN)].into());
+        let (mut reader, mut writer) = begin(&paths.direct(to)?.commands, echo).await?;
+        writer.finish();
+        return reader.next().await.ok()?.map(drop);
+    }
+    let relay = paths.direct(from).filter(|_| to != me)?;
+    let link = dial(dialer, &relay.commands, to, Channel::Commands).await;
+    link.map(drop)
+}
+
 /// Sends the first frame of a call on a direct connection. The call has no deadline: the connection in the tunnel has.
 async fn begin(peer: &RemotePeer, call: Call) -> Option<(FrameReader, FrameWriter)> {
     let link = peer.connector.connected().await.ok()?;

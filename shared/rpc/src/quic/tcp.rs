@@ -20,6 +20,7 @@ mod callers;
 mod handshake;
 mod pool;
 mod records;
+mod sentinel;
 mod server;
 
 use std::io;

@@ -46,7 +46,7 @@ pub(crate) const UNVALIDATED_MAX: usize = 64;
 /// The socket buffer size that is requested. The kernel limits it to `net.core.rmem_max`.
 pub(crate) const SOCKET_BUFFER: usize = 8 << 20;
 /// A connection without any packet for this time is closed, and its calls fail. So this is how long
-/// a command waits for a leader that was killed.
+/// a command waits for a leader whose machine is gone.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The interval of keep-alive packets on an idle connection.
 pub(crate) const KEEP_ALIVE: Duration = Duration::from_millis(900);
@@ -115,6 +115,12 @@ pub(crate) const TCP_PADDING: usize = 10_000;
 pub(crate) const TCP_CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The time between attempts to reach a TCP port that could not be reached.
 pub(crate) const TCP_RETRY: Duration = Duration::from_secs(60);
+/// The interval of keep-alive packets on a TCP connection that only waits for the end of a process.
+pub(crate) const SENTINEL_KEEP_ALIVE: Duration = Duration::from_secs(60);
+/// The attempts to connect after such a connection has ended. A dying process may close its port a little later.
+pub(crate) const SENTINEL_PROBES: u32 = 5;
+/// The pause before each of them.
+pub(crate) const SENTINEL_PAUSE: Duration = Duration::from_millis(20);
 /// How long a closing endpoint waits for its peers.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
+use cairn_wire::control::Hello;
 use cairn_world::real::RealClock;
 use cairn_world::{Clock as _, lock};
 use quinn::Connection;
@@ -31,7 +32,7 @@ pub(crate) struct Connections {
     quic: Connection,
     peer: Peer,
     agreed: Agreed,
-    address: SocketAddr,
+    pub(super) address: SocketAddr,
     state: Mutex<State>,
 }
 
@@ -263,9 +264,28 @@ impl Connections {
     }
 
     async fn connect(&self) -> Result<(FrameReader, FrameWriter), NotConnected> {
+        let tcp = TcpStream::connect(self.address).await.and_then(prepared);
+        let tcp = tcp.map_err(|error| NotConnected(error.to_string()))?;
+        self.greet(tcp, padded(self.hello())).await
+    }
+
+    /// Both sides have negotiated on the QUIC connection, so this offers only the result.
+    pub(super) fn hello(&self) -> Hello {
+        let chosen = Versions {
+            min: self.agreed.version,
+            max: self.agreed.version,
+            feature_level: self.agreed.feature_level,
+        };
+        hello::hello(&self.local.identity.me(), chosen)
+    }
+
+    /// Completes the TLS handshake, and exchanges HELLO.
+    pub(super) async fn greet(
+        &self,
+        mut tcp: TcpStream,
+        hello: Hello,
+    ) -> Result<(FrameReader, FrameWriter), NotConnected> {
         let failed = |why: &dyn std::fmt::Display| NotConnected(why.to_string());
-        let tcp = TcpStream::connect(self.address).await;
-        let mut tcp = tcp.and_then(prepared).map_err(|error| failed(&error))?;
         let name = ServerName::try_from(node_name(self.peer.node, self.peer.cluster));
         let name = name.map_err(|error| failed(&error))?;
         let tls = ClientConnection::new(self.local.identity.tcp_client(), name);
@@ -277,19 +297,9 @@ impl Connections {
         }
         let lifeline = Lifeline(Some(self.quic.clone()));
         let (mut reader, mut writer) = directions(tcp, keys, lifeline);
-        // Both sides have negotiated on the QUIC connection.
-        let Agreed {
-            version,
-            feature_level,
-        } = self.agreed;
-        let chosen = Versions {
-            min: version,
-            max: version,
-            feature_level,
-        };
-        let hello = hello::hello(&self.local.identity.me(), chosen);
+        let version = self.agreed.version;
         let exchange = async {
-            hello::say(&mut writer, padded(hello)).await?;
+            hello::say(&mut writer, hello).await?;
             hello::hear(&mut reader).await.map(drop)
         };
         exchange.await.map_err(|error| failed(&error))?;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd as _;
 use std::sync::Arc;
 
 use rustls::ServerConnection;
@@ -16,7 +17,7 @@ use super::super::error::Close;
 use super::super::not_accepted::NotAccepted;
 use super::super::streams::Lifeline;
 use super::super::{hello, tuning};
-use super::{TcpPort, beside, directions, handshake, padded, prepared};
+use super::{TcpPort, beside, directions, handshake, padded, prepared, sentinel};
 
 /// The TCP port of an endpoint.
 #[derive(Debug)]
@@ -96,6 +97,7 @@ impl Listener {
 /// Serves one connection until it ends.
 async fn serve(tcp: TcpStream, local: &LocalNode, server: &Server) -> Result<(), NotAccepted> {
     let refused = |close: Close| NotAccepted::Refused(close.reason().to_owned());
+    let mut is_sentinel = false;
     let handshake = async {
         let mut tcp = prepared(tcp)?;
         let tls = ServerConnection::new(local.identity.tcp_server()).map_err(io::Error::other)?;
@@ -103,8 +105,13 @@ async fn serve(tcp: TcpStream, local: &LocalNode, server: &Server) -> Result<(),
         let peer = peer
             .filter(|peer| local.members.admits(peer))
             .ok_or_else(|| refused(Close::NotMember))?;
+        let socket = tcp.as_fd().try_clone_to_owned()?;
         let (mut reader, mut writer) = directions(tcp, keys, Lifeline::default());
         let theirs = hello::hear(&mut reader).await?;
+        is_sentinel = sentinel::is_announced_by(&theirs);
+        if is_sentinel {
+            sentinel::make_quiet(&socket)?;
+        }
         let agreed = local.negotiate(&theirs, &peer).map_err(refused)?;
         let ours = padded(hello::hello(&local.identity.me(), local.versions));
         hello::say(&mut writer, ours).await?;
@@ -113,9 +120,14 @@ async fn serve(tcp: TcpStream, local: &LocalNode, server: &Server) -> Result<(),
     };
     let deadline = Deadline::after(&local.clock, tuning::CONNECT_TIMEOUT);
     let shaken = deadline.bound(handshake).await;
-    let (peer, agreed, reader, writer) = shaken.ok_or(NotAccepted::TimedOut)??;
+    let (peer, agreed, mut reader, writer) = shaken.ok_or(NotAccepted::TimedOut)??;
     let is_member = || local.members.admits(&peer);
     let calls = async {
+        if is_sentinel {
+            // It has no idle timeout, which would cost an idle cluster a handshake each time.
+            let _ = reader.next().await;
+            return;
+        }
         let mut connection = Some((reader, writer));
         while let Some((reader, writer)) = connection {
             let next = server.serve_next(&peer, &is_member, agreed.feature_level, reader, writer);

@@ -143,6 +143,38 @@ impl Triangle {
 }
 
 #[tokio::test]
+async fn a_probe_finds_a_link_of_other_members_that_has_just_broken() {
+    let cluster = Cluster::new(1);
+    let (_server, server_address) = cluster.server(heartbeats());
+    let pings = Arc::new(HeartbeatHandler::new(RELAY));
+    let (relay, relay_address) = serve(
+        cluster.local(cluster.identity(RELAY, &Role::ALL)),
+        Dispatcher::default().with(FrameType::Control, pings),
+    );
+    let wire = Wire::to(server_address).await;
+    pool(relay, &[(SERVER, wire.address.to_string())]);
+    let members = [
+        (SERVER, server_address.to_string()),
+        (RELAY, relay_address.to_string()),
+    ];
+    let caller = pool(cluster.caller(&[Role::Gateway]), &members);
+    let until_linked = async {
+        for (one, other) in [(RELAY, SERVER), (SERVER, RELAY), (SERVER, CALLER)] {
+            while !caller.are_linked(one, other).await {
+                sleep(Duration::from_millis(20)).await;
+            }
+        }
+    };
+    timeout(LONG, until_linked).await.unwrap();
+    for (outward, back) in [(ANY_LENGTH, 0), (0, ANY_LENGTH)] {
+        wire.limit(outward, back);
+        let probe = timeout(Duration::from_millis(300), caller.are_linked(RELAY, SERVER));
+        assert_ne!(probe.await, Ok(true));
+        assert!(caller.are_linked(CALLER, SERVER).await);
+    }
+}
+
+#[tokio::test]
 #[ignore = "full check: slow"]
 async fn calls_go_through_a_relay_with_their_own_roles_until_the_link_is_repaired() {
     let triangle = Triangle::new().await;
