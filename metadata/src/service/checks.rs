@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_maintenance::check_ledger::CheckPositions;
 use cairn_maintenance::repair::RepairReplica as _;
+use cairn_maintenance::repair_obstacle::{PassedChunks, RepairObstacle};
 use cairn_maintenance::repair_state::DisksWithLosses;
 use cairn_maintenance::replica::{Replica as _, read_positions};
 use cairn_model::DiskId;
@@ -150,34 +151,24 @@ impl Metadata {
         checks
     }
 
-    /// Sentences about the checks on which the protection depends. The store has `chunks`, if these are counted.
+    /// The running checks on which the protection depends. The store has `chunks`, if these are counted.
     pub(super) fn check_obstacles(
         &self,
         is_ready: impl Fn(&DiskId) -> bool,
         chunks: Option<u64>,
-    ) -> Vec<String> {
-        let passed = |done: u64| match chunks {
-            Some(chunks) => format!("has passed {done} of {} chunks", chunks.max(done)),
-            None => format!("has passed {done} chunks"),
-        };
-        let mut sentences = Vec::new();
+    ) -> Vec<RepairObstacle> {
+        let passed = |done: u64| PassedChunks { done, all: chunks };
+        let mut obstacles = Vec::new();
         let mut disks = self.unchecked_disks();
         disks.retain(|disk, _| is_ready(disk));
         if let Some(done) = disks.values().min() {
-            sentences.push(format!(
-                "Disks that may have lost shards are still being checked, so the data may survive less than is shown: {}. The check {}.",
-                disks.len(),
-                passed(*done)
-            ));
+            obstacles.push(RepairObstacle::DiskChecks(disks.len(), passed(*done)));
         }
         if let Some(done) = self.passed_chunks(CheckKind::Successors) {
-            sentences.push(format!(
-                "The search for data that was re-encoded after the backup {}.",
-                passed(done)
-            ));
+            obstacles.push(RepairObstacle::SuccessorSearch(passed(done)));
         } else if let Some(done) = self.passed_chunks(CheckKind::Restore) {
-            sentences.push(format!("The check after the restore {}.", passed(done)));
+            obstacles.push(RepairObstacle::RestoreCheck(passed(done)));
         }
-        sentences
+        obstacles
     }
 }

@@ -21,12 +21,13 @@ use cairn_world::{FaultKind, lock};
 use futures_util::future::{join, join_all};
 
 use super::Metadata;
+use crate::raft::Member;
 
 /// How long the answer waits for new reports. Nodes send one every two seconds.
 const REPORTS_WITHIN: Duration = Duration::from_secs(3);
 /// How long it then waits for the voters to store an entry.
 const STORED_WITHIN: Duration = Duration::from_secs(2);
-/// How long the disks may take for their probes meanwhile. A disk that has to spin up passes the next check.
+/// How long the disks and links may take for their probes meanwhile. A disk that has to spin up passes the next check.
 const PROBED_WITHIN: Duration = Duration::from_secs(4);
 /// A process whose last heartbeat is older does not count as running.
 const HEARTBEAT_WITHIN: Duration = Duration::from_secs(2);
@@ -50,8 +51,13 @@ impl Metadata {
             self.await_reports(&heard, asked_at).await;
             self.current_voters().await
         };
-        let (current_voters, working) = join(processes, self.probe_others(&heard, node)).await;
+        let probes = join(self.probe_others(&heard, node), self.probe_links(node));
+        let (current_voters, (working, mut cut)) = join(processes, probes).await;
+        // A voter that is offline counts against the quorum, and has no broken link.
+        cut.retain(|pair| pair.iter().all(|voter| current_voters.contains(&voter.id)));
         let mut evidence = self.evidence(asked_at, current_voters);
+        let cut = cut.into_iter().map(|[from, to]| (from.id, to.address));
+        evidence.broken_links.extend(cut);
         let others = evidence.reports.iter_mut().filter(|(id, _)| **id != node);
         for status in others.flat_map(|(_, disks)| disks) {
             status.ready &= working.contains(&status.disk) || planted(Bug::StopTrustsIdleDisks);
@@ -99,6 +105,24 @@ impl Metadata {
                 probes.push(async move {
                     let outcome = within(self.clock.as_ref(), PROBED_WITHIN, shards.probe(disk));
                     matches!(outcome.await, Some(Ok(()))).then(|| member.disk.clone())
+                });
+            }
+        }
+        join_all(probes).await.into_iter().flatten().collect()
+    }
+
+    /// Tests the links between all voters but `node`, and returns the pairs that do not pass in time. The voters themselves
+    /// report a broken link only after it has lasted for a while.
+    async fn probe_links(&self, node: u64) -> Vec<[Member; 2]> {
+        let mut voters = self.host.members().voters;
+        voters.retain(|voter| voter.id != node);
+        let mut probes = Vec::new();
+        for one in &voters {
+            for other in voters.iter().filter(|other| other.id > one.id) {
+                probes.push(async move {
+                    let probe = self.host.are_linked(one, other);
+                    let outcome = within(self.clock.as_ref(), PROBED_WITHIN, probe).await;
+                    (outcome != Some(true)).then(|| [one.clone(), other.clone()])
                 });
             }
         }
