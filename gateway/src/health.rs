@@ -1,6 +1,5 @@
 //! The endpoints `/health`, `/health/live`, `/health/ready`, `/health/writes` and `/metrics`.
 
-mod disks;
 mod providers;
 mod readiness;
 mod recent;
@@ -15,11 +14,12 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
-use cairn_api::states::HealthState;
+use cairn_api::states::{HealthCause, HealthState};
 use cairn_api::status::NOT_READY;
-use cairn_data::ack::AckRule;
 use cairn_model::{DiskId, limits};
-use cairn_placement::Writable;
+use cairn_placement::store_model::{
+    ClassLayout, DiskAbility, ReadablePartitions, StoreModel, UploadState,
+};
 use cairn_requests::json;
 use cairn_rpc::{ShardError, ShardService};
 use cairn_telemetry::prometheus;
@@ -30,16 +30,20 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, StatusCode};
 use serde_json::json;
 
-use self::disks::Room;
 pub(crate) use self::providers::watch_providers;
 use self::readiness::{Ability, Readiness};
 use self::recent::RecentCheck;
 use self::stop_check::LastStopCheck;
-use self::summary::LeaderReport;
+use self::summary::{HealthReason, LeaderReport};
 use crate::metrics::{names, processes};
 use crate::state::AppState;
 use crate::{members, tuning};
 
+const DISKS_FULL: &str =
+    "the disks are full up to their reserve (--keep-free): `cairn status` says how to free space";
+const FULL_AND_AWAY: &str =
+    "some disks are full and others are unavailable: `cairn status` names them";
+const TOO_FEW: &str = "too few disks are available";
 const OTHERS_ARE_BETTER: &str =
     "this server cannot serve every request, and others can: `cairn status` says why";
 const NO_DESCRIPTORS: &str =
@@ -49,7 +53,7 @@ const LACKS_SHARDS: &str =
 const VOTER_REJOINS: &str = "a voter verifies or rebuilds its metadata, and cannot vote until then: `cairn admin cluster` says what the metadata still survives";
 
 /// Whether requests can be served, or the reason why not.
-type Verdict = Result<(), Cow<'static, str>>;
+type Verdict = Result<(), HealthReason>;
 
 /// Whether this gateway can serve reads, and whether it can serve writes.
 #[derive(Clone, Debug)]
@@ -69,8 +73,34 @@ struct Judged {
 }
 
 impl Judged {
+    /// Returns what the disks allow for a storage class.
+    fn of_disks(store: &StoreModel<'_>, class: &ClassLayout<'_>) -> Self {
+        let readable = store.readable_partitions(class);
+        Self {
+            reads: match readable {
+                ReadablePartitions::None => Err(TOO_FEW.into()),
+                ReadablePartitions::Some | ReadablePartitions::All => Ok(()),
+            },
+            reads_everything: readable == ReadablePartitions::All,
+            writes: match store.uploads(class) {
+                UploadState::Accepted => Ok(()),
+                UploadState::DisksFull => {
+                    Err(HealthReason::new(HealthCause::DisksFull, DISKS_FULL))
+                }
+                UploadState::DisksFullAndOffline => {
+                    Err(HealthReason::new(HealthCause::TooFewDisks, FULL_AND_AWAY))
+                }
+                UploadState::TooFewDisks => {
+                    Err(HealthReason::new(HealthCause::TooFewDisks, TOO_FEW))
+                }
+            },
+            away: store.missing_disks(class),
+            ..Self::nothing(TOO_FEW)
+        }
+    }
+
     /// Returns the result for a gateway that can serve neither reads nor writes.
-    fn nothing(why: impl Into<Cow<'static, str>>) -> Self {
+    fn nothing(why: impl Into<HealthReason>) -> Self {
         let why = why.into();
         Self {
             reads: Err(why.clone()),
@@ -85,9 +115,13 @@ impl Judged {
 
     /// The same because the metadata does not answer.
     fn silent(inner: &AppState) -> Self {
+        let why = HealthReason {
+            cause: inner.is_removed().then_some(HealthCause::RemovedMember),
+            text: inner.metadata_silence(),
+        };
         Self {
             is_silent: true,
-            ..Self::nothing(inner.metadata_silence())
+            ..Self::nothing(why)
         }
     }
 }
@@ -153,7 +187,7 @@ fn respond(verdict: Verdict) -> Response<Body> {
         Ok(()) => text(StatusCode::OK, "ready\n"),
         Err(why) => text(
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("{NOT_READY}: {why}\n"),
+            format!("{NOT_READY}: {}\n", why.text),
         ),
     }
 }
@@ -218,10 +252,10 @@ pub(crate) async fn summary(State(health): State<Arc<HealthChecks>>) -> Response
         "uptime": uptime.as_secs(),
     });
     if let (Some(reason), Some(fields)) = (reason, summary.as_object_mut()) {
-        fields.insert("reason".to_owned(), reason.into());
+        reason.add_to(fields, ["reason", "cause"]);
         // Unreadable data takes precedence over `read-only` in the status.
         if let Err(why) = &judged.writes {
-            fields.insert("write_error".to_owned(), why.as_ref().into());
+            why.add_to(fields, ["write_error", "write_cause"]);
         }
         // The list of the members cannot tell voters from learners, so it counts only if the metadata is silent. Only then
         // somebody has to know who answers, and nobody can be asked who may know it.
@@ -344,9 +378,7 @@ async fn check_with_leader(health: &Arc<HealthChecks>) -> (Checked, LeaderReport
         return (checked, LeaderReport::default());
     }
     let leader = leader.await.unwrap_or_else(LeaderReport::silent);
-    if let Some(refusal) = leader.refusal {
-        checked.judged.writes = Err(refusal.into());
-    }
+    checked.judged.writes = leader.restrict(checked.judged.writes);
     (checked, leader)
 }
 
@@ -398,24 +430,22 @@ async fn check(inner: &AppState) -> Judged {
         .filter(|(disk, _)| path.nodes.is_reachable(*disk));
     let coding = view.coding(limits::CHUNK_LEN_DEFAULT);
     let shard = coding.shard_len(limits::CHUNK_LEN_DEFAULT);
-    let asked =
-        here.map(|(disk, node)| async move { Some((disk, room(inner, disk, node, shard).await?)) });
+    let asked = here.map(|(disk, node)| async move { (disk, ask_disk(inner, disk, node).await) });
     // An upload uses disks that are always late if it needs them.
     let usable = path.nodes.writable(true);
-    let answers = join_all(asked).await.into_iter().flatten();
-    let rooms = answers.map(|(disk, room)| match room {
-        Room::Free if !usable.contains(&disk) => (disk, Room::Fails),
-        room => (disk, room),
+    let answers: BTreeMap<DiskId, DiskAbility> = join_all(asked).await.into_iter().collect();
+    let (store, standard) = view.model(|disk| match answers.get(&disk) {
+        Some(DiskAbility::Working { free }) if *free >= shard && !usable.contains(&disk) => {
+            DiskAbility::ReadOnly
+        }
+        Some(DiskAbility::Working { free })
+            if *free < shard && path.nodes.counts_as_offline(disk) =>
+        {
+            DiskAbility::Filled
+        }
+        answer => answer.copied().unwrap_or(DiskAbility::Offline),
     });
-    let rooms: BTreeMap<DiskId, Room> = rooms.collect();
-    let rule = AckRule::new(Arc::clone(&view), "", limits::CHUNK_LEN_DEFAULT);
-    // Uploads count a failed disk as away once they have tried it.
-    let is_away = |disk: DiskId| {
-        matches!(rooms.get(&disk), None | Some(Room::Fails)) || path.nodes.counts_as_offline(disk)
-    };
-    let mut judged = disks::judge(view.table(), coding.data(), &rooms, |row, up| {
-        rule.judge(row, up, is_away) != Writable::No
-    });
+    let mut judged = Judged::of_disks(&store, &standard);
     if judged.writes.is_err() && path.nodes.lacks_descriptors() {
         judged.writes = Err(NO_DESCRIPTORS.into());
     }
@@ -426,24 +456,18 @@ async fn check(inner: &AppState) -> Judged {
     judged
 }
 
-/// Checks whether a disk takes a shard of `shard_len` bytes. Returns `None` if it does not answer.
-async fn room(
-    inner: &AppState,
-    disk: DiskId,
-    node: Arc<dyn ShardService>,
-    shard_len: u64,
-) -> Option<Room> {
+/// Asks a disk what it can do.
+async fn ask_disk(inner: &AppState, disk: DiskId, node: Arc<dyn ShardService>) -> DiskAbility {
     tokio::select! {
         biased;
         space = node.space(disk) => match space {
-            Ok((free, _)) if free < shard_len => Some(Room::Full),
-            Ok(_) if inner.service.path.nodes.was_full(disk) => Some(Room::Full),
-            Ok(_) => Some(Room::Free),
-            Err(ShardError::Failed(_)) => Some(Room::Fails),
-            Err(_) => None,
+            Ok(_) if inner.service.path.nodes.was_full(disk) => DiskAbility::Working { free: 0 },
+            Ok((free, _)) => DiskAbility::Working { free },
+            Err(ShardError::Failed(_)) => DiskAbility::ReadOnly,
+            Err(_) => DiskAbility::Offline,
         },
         // A disk that hangs must not delay the whole check.
-        () = inner.clock.sleep(tuning::READY_DISK_PATIENCE) => None,
+        () = inner.clock.sleep(tuning::READY_DISK_PATIENCE) => DiskAbility::Offline,
     }
 }
 

@@ -1,4 +1,5 @@
-//! Decides whether the cluster can do without a node. This module does no I/O.
+//! Decides whether the cluster can do without a node. It repeats the evaluations of the status, [`StoreModel`] and
+//! [`ProtectionFacts`], with fresh evidence and without that node. This module does no I/O.
 //!
 //! | without the node | needs |
 //! |---|---|
@@ -12,21 +13,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::planted::{Bug, planted};
-use cairn_model::{Coding, DiskId, limits};
-use cairn_placement::{PartitionRow, ShardState, Slot, Writable};
+use cairn_model::{DiskId, DomainLevel, limits};
+use cairn_placement::ShardSpread;
+use cairn_placement::store_model::{
+    ClassLayout, CurrentVoter, DiskAbility, Location, StoreModel, UploadState,
+};
+use cairn_placement::survival;
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey};
 use cairn_wire::metadata::{
-    ClusterAnswer, Disk, DiskStatus, Node, PoolRule, Role, StopAnswer, StopVerdict,
+    ClusterAnswer, Disk, DiskCondition, DiskStatus, Node, Role, StopAnswer, StopVerdict,
 };
 
 use super::orders::Seats;
-use super::placement::{FailureDomain, disk_id};
+use super::placement::{self, disk_id};
 use super::protection::{ProtectionFacts, RolledBack};
 use super::repair_state::{self, RepairNotes};
 use super::slot_sizes::SlotSizes;
 
-/// The nodes that one sentence names.
-const NODES_NAMED: usize = 8;
 const WAY_OUT: &str = "Choose a coding that survives the loss of a node with `cairn admin coding set`, or drain the node.";
 
 /// What the leader has learned about the other processes since it was asked.
@@ -74,25 +77,13 @@ struct Objections {
 #[derive(Debug, Default)]
 struct Disks<'a> {
     members: BTreeMap<DiskId, &'a Disk>,
-    /// The same with the lost disks.
-    all: BTreeMap<DiskId, &'a Disk>,
     /// Those of the node in question.
     own: BTreeSet<DiskId>,
     /// Whether all of them are being drained.
     is_draining: bool,
-    ready: BTreeSet<DiskId>,
-    /// The ready disks with room for a chunk.
-    roomy: BTreeSet<DiskId>,
+    ready: BTreeMap<DiskId, DiskAbility>,
     /// The ready disks that are known to have what the rows say.
     proven: BTreeSet<DiskId>,
-}
-
-/// A storage class that takes uploads.
-struct ActiveClass<'a> {
-    name: &'a str,
-    coding: Coding,
-    rule: &'a PoolRule,
-    rows: &'a [PartitionRow],
 }
 
 /// The refusal that needs no evidence, if there is one.
@@ -147,8 +138,8 @@ impl<'a> StopFacts<'a> {
         {
             let before = objections.passing.len();
             self.check_data(&seats, &disks, &mut objections);
-            for class in active_classes(&seats) {
-                class.check(&disks, &mut objections);
+            for (name, class) in active_classes(&seats) {
+                self.check_class(name, &class, &disks, &mut objections);
             }
             if objections.passing.len() > before {
                 objections.passing.extend(self.causes(&disks));
@@ -171,11 +162,33 @@ impl<'a> StopFacts<'a> {
         }
     }
 
+    /// The store whose disks have this `ability`. A disk without one is offline.
+    fn model(&self, ability: impl Fn(&DiskId) -> Option<DiskAbility>) -> StoreModel<'a> {
+        let at = |node, zone| Location {
+            node,
+            zone,
+            ..Location::default()
+        };
+        let members = placement::members(self.cluster).into_iter();
+        let disks = members.map(|(disk, member)| {
+            let ability = ability(&disk).unwrap_or(DiskAbility::Offline);
+            (disk, (at(member.node, &member.zone), ability))
+        });
+        let voter = |node: &u64| CurrentVoter {
+            location: at(*node, ""),
+            copies: 1,
+        };
+        StoreModel {
+            disks: disks.collect(),
+            voters: self.evidence.voters.len(),
+            current_voters: self.evidence.current_voters.iter().map(voter).collect(),
+        }
+    }
+
     fn check_processes(&self, objections: &mut Objections) {
         let evidence = self.evidence;
         let is_other = |node: &&u64| **node != self.node;
-        let remaining = evidence.current_voters.iter().filter(is_other).count();
-        if 2 * remaining <= evidence.voters.len() {
+        if !self.model(|_| None).without(self.node).has_quorum() {
             let metadata = self.cluster.nodes.iter();
             let metadata = metadata.filter(|row| row.roles & Role::Metadata as u32 != 0);
             let unable = metadata
@@ -194,13 +207,11 @@ impl<'a> StopFacts<'a> {
         }
         // The calls on a broken link may pass through the node.
         let own = self.name(self.node);
-        let links = evidence.broken_links.iter();
-        let cut = links.filter(|(from, to)| *from != self.node && *to != own);
-        let cut: BTreeSet<u64> = cut.map(|(from, _)| *from).collect();
-        if !cut.is_empty() {
+        let mut links = evidence.broken_links.iter();
+        if let Some((from, to)) = links.find(|(from, to)| *from != self.node && *to != own) {
             objections.passing.push(format!(
-                "These nodes report a broken link, which `cairn admin cluster` names: {}.",
-                self.names(cut)
+                "There is a broken link between {} and {to}.",
+                self.name(*from)
             ));
         }
     }
@@ -209,7 +220,6 @@ impl<'a> StopFacts<'a> {
         let cluster = self.cluster;
         let mut disks = Disks {
             is_draining: true,
-            all: super::placement::members(cluster),
             ..Disks::default()
         };
         let rolled_back = RolledBack::of(cluster);
@@ -233,10 +243,11 @@ impl<'a> StopFacts<'a> {
             let Some(status) = report.find(|one| one.disk == member.disk && one.ready) else {
                 continue;
             };
-            disks.ready.insert(disk);
-            if status.free >= limits::CHUNK_LEN_DEFAULT {
-                disks.roomy.insert(disk);
-            }
+            let ability = match status.condition() {
+                DiskCondition::Filled => DiskAbility::Filled,
+                _ => DiskAbility::Working { free: status.free },
+            };
+            disks.ready.insert(disk, ability);
             let is_doubted =
                 self.evidence.unchecked.contains(&disk) || rolled_back.stale.contains(&disk);
             if !status.is_unconfirmed && !is_doubted {
@@ -256,18 +267,8 @@ impl<'a> StopFacts<'a> {
             return objections.passing.push(why.to_owned());
         }
         // These chunks are never a lasting objection. Either they wait for a repair or for another coding, or a storage
-        // class still writes their coding, and `ActiveClass::check` names the class to change.
-        let mut endangered = 0_u64;
-        for total in self.readable_totals(seats, disks) {
-            let key = &total.key;
-            let shards = usize::from(key.data) + usize::from(key.parity);
-            let row = seats.table.row(key.partition);
-            let slots = row.and_then(|row| row.slots.get(..shards));
-            let slots = slots.unwrap_or_default();
-            if !disks.keeps_readable(key, slots) {
-                endangered += total.row.chunks;
-            }
-        }
+        // class still writes their coding, and `check_class` names the class to change.
+        let endangered = self.endangered_chunks(seats, disks);
         if endangered > 0 {
             objections.passing.push(format!(
                 "Chunks that may be unreadable without the node: {endangered}. `cairn admin repair` shows the progress of their repair or re-encoding."
@@ -275,12 +276,13 @@ impl<'a> StopFacts<'a> {
         }
     }
 
-    /// The totals without the data that is lost, which no stop can harm.
-    fn readable_totals(&self, seats: &Seats, disks: &Disks<'_>) -> Vec<ChunkTotal> {
-        let named = seats.named_disks();
-        let facts = ProtectionFacts {
+    /// Counts the chunks that may be unreadable without the node. No stop can harm data that is lost already.
+    fn endangered_chunks(&self, seats: &Seats, disks: &Disks<'_>) -> u64 {
+        let mut away = seats.named_disks();
+        away.retain(|disk| !disks.ready.contains_key(disk));
+        let now = ProtectionFacts {
             seats,
-            away: &named.difference(&disks.ready).copied().collect(),
+            away: &away,
             emptying: &BTreeSet::new(),
             read_only: &BTreeSet::new(),
             copied: &BTreeMap::new(),
@@ -288,8 +290,69 @@ impl<'a> StopFacts<'a> {
             rollbacks: &RolledBack::default(),
         };
         let rule = repair_state::loss_rule(self.cluster, seats);
-        let is_lost = |key: &TotalKey, gone| facts.is_lost(&rule, key, gone);
-        self.notes.verified.refine(self.totals, is_lost).others
+        let is_lost = |key: &TotalKey, gone| now.is_lost(&rule, key, gone);
+        let (mut suspect, mut affected) = (0, Vec::new());
+        for mut total in self.notes.verified.refine(self.totals, is_lost).others {
+            let key = &mut total.key;
+            let shards = 0..key.data.saturating_add(key.parity);
+            let slots = shards.filter_map(|shard| seats.slot(key.partition, shard));
+            let mut places = slots.flat_map(|slot| slot.read_disks());
+            if key.elsewhere == 0 && !places.any(|disk| disks.own.contains(&disk)) {
+                continue;
+            }
+            if key.suspect {
+                // Nothing is known about the shards of a suspect chunk until the repair has verified them.
+                suspect += total.row.chunks;
+            } else {
+                // A shard that is not on the disk of its slot may be on the node.
+                key.elsewhere = 0;
+                affected.push(total);
+            }
+        }
+        let mut unproven = seats.named_disks();
+        unproven.retain(|disk| !disks.proven.contains(disk) || disks.own.contains(disk));
+        let stopped = ProtectionFacts {
+            away: &unproven,
+            ..now
+        };
+        let protection = stopped.assess(&affected).protection;
+        let unreadable = protection.iter().filter(|data| data.spare < 0);
+        suspect + unreadable.map(|data| data.chunks).sum::<u64>()
+    }
+
+    fn check_class(
+        &self,
+        name: &str,
+        class: &ClassLayout<'_>,
+        disks: &Disks<'_>,
+        objections: &mut Objections,
+    ) {
+        let (node, coding) = (self.node, class.coding);
+        let at_best = self.model(|_| Some(DiskAbility::HEALTHY)).without(node);
+        if !disks.is_draining && at_best.loses_new_chunks(class, node) {
+            return objections.lasting.push(format!(
+                "The storage class {name} puts more shards of a chunk on the node than its coding {coding} has parity, so objects that are written in this class cannot be read without the node. {WAY_OUT}"
+            ));
+        }
+        if !disks.is_draining && at_best.uploads(class) != UploadState::Accepted {
+            return objections.lasting.push(format!(
+                "The storage class {name} takes no uploads without the node, because its coding {coding} has too little parity. {WAY_OUT}"
+            ));
+        }
+        let now = self.model(|disk| disks.ready.get(disk).copied());
+        let stops_uploads = match (now.uploads(class), now.without(node).uploads(class)) {
+            (_, UploadState::Accepted) => false,
+            (UploadState::Accepted, _) | (_, UploadState::TooFewDisks) => true,
+            // A store that is full takes no uploads with the node either.
+            (_, UploadState::DisksFull | UploadState::DisksFullAndOffline) => false,
+        };
+        // The totals lack the chunks of running uploads.
+        let proven = self.model(|disk| disks.proven.contains(disk).then_some(DiskAbility::HEALTHY));
+        if stops_uploads || proven.without(node).loses_new_chunks(class, node) {
+            objections.passing.push(format!(
+                "Too few disks would remain for the uploads of the storage class {name}."
+            ));
+        }
     }
 
     /// Names the nodes whose disks do not count.
@@ -299,18 +362,22 @@ impl<'a> StopFacts<'a> {
             let chosen = members.filter(|(disk, _)| !disks.own.contains(disk) && is_chosen(disk));
             chosen.map(|(_, member)| member.node).collect()
         };
+        let is_full = |ability: &DiskAbility| match ability {
+            DiskAbility::Working { free } => *free < limits::CHUNK_LEN_DEFAULT,
+            other => *other == DiskAbility::Filled,
+        };
         let causes = [
             (
                 "Nodes that are offline or have unavailable disks",
-                nodes_with(&|disk| !disks.ready.contains(disk)),
+                nodes_with(&|disk| !disks.ready.contains_key(disk)),
             ),
             (
                 "Nodes whose disks are still being checked after a start",
-                nodes_with(&|disk| disks.ready.contains(disk) && !disks.proven.contains(disk)),
+                nodes_with(&|disk| disks.ready.contains_key(disk) && !disks.proven.contains(disk)),
             ),
             (
                 "Nodes with full disks",
-                nodes_with(&|disk| disks.ready.contains(disk) && !disks.roomy.contains(disk)),
+                nodes_with(&|disk| disks.ready.get(disk).is_some_and(is_full)),
             ),
         ];
         let present = causes.into_iter().filter(|(_, nodes)| !nodes.is_empty());
@@ -326,129 +393,30 @@ impl<'a> StopFacts<'a> {
     }
 
     fn names(&self, nodes: BTreeSet<u64>) -> String {
-        let named = nodes.iter().take(NODES_NAMED);
-        let named: Vec<String> = named.map(|node| self.name(*node)).collect();
-        match nodes.len() - named.len() {
-            0 => named.join(", "),
-            more => format!("{} and {more} more", named.join(", ")),
-        }
+        let names: Vec<String> = nodes.into_iter().map(|node| self.name(node)).collect();
+        survival::names(&names).unwrap_or_default()
     }
 }
 
-impl Disks<'_> {
-    /// Whether chunks can be read without the node as well as with it.
-    fn keeps_readable(&self, key: &TotalKey, slots: &[Slot]) -> bool {
-        let is_own = |disk| self.own.contains(&disk);
-        let has_share = slots.iter().any(|slot| slot.read_disks().any(is_own));
-        if !has_share && key.elsewhere == 0 {
-            return true;
-        }
-        // While a slot moves, each of its shards may be on either disk alone.
-        let is_proven = |(shard, slot): &(u32, &Slot)| {
-            key.missing.checked_shr(*shard).unwrap_or(0) & 1 == 0
-                && (slot.read_disks()).all(|disk| self.proven.contains(&disk) && !is_own(disk))
-        };
-        // Nothing is known about the shards of a suspect chunk until the repair has verified them.
-        !key.suspect && (0..).zip(slots).filter(is_proven).count() >= usize::from(key.data)
-    }
-
-    /// How many of these slots the node has, and will keep.
-    fn holds_for_good(&self, slots: &[Slot]) -> usize {
-        let is_kept = |slot: &&Slot| !self.is_draining && self.own.contains(&slot.write_disk());
-        slots.iter().filter(is_kept).count()
-    }
-}
-
-fn active_classes(seats: &Seats) -> Vec<ActiveClass<'_>> {
+/// The storage classes that take uploads, with their names.
+fn active_classes(seats: &Seats) -> Vec<(&str, ClassLayout<'_>)> {
     let mut classes = Vec::new();
     for pool in seats.pools.all() {
         let uses = pool.uses.iter().filter(|one| !one.is_given_up);
         classes.extend(uses.filter_map(|one| {
-            Some(ActiveClass {
-                name: &one.storage_class,
+            let rule = pool.rule.as_ref()?;
+            let layout = ClassLayout {
                 coding: pool.coding_of(one)?.coding,
-                rule: pool.rule.as_ref()?,
-                rows: seats.table.pool(pool.id())?.rows(),
-            })
+                spread: ShardSpread {
+                    level: rule.level().unwrap_or(DomainLevel::Disk),
+                    per_domain: rule.most_shards(),
+                },
+                rows: seats.table.pool(pool.id())?.rows().into(),
+            };
+            Some((one.storage_class.as_str(), layout))
         }));
     }
     classes
-}
-
-impl ActiveClass<'_> {
-    fn check(&self, disks: &Disks<'_>, objections: &mut Objections) {
-        let (name, coding) = (self.name, self.coding);
-        let is_other = |disk: DiskId| !disks.own.contains(&disk);
-        let writes_with = |is_up: &dyn Fn(DiskId) -> bool| {
-            [coding, coding.copies()].into_iter().all(|coding| {
-                self.slots(coding)
-                    .any(|slots| self.takes_upload(coding, slots, disks, is_up))
-            })
-        };
-        let holds_too_many = |slots| disks.holds_for_good(slots) > coding.parity();
-        if self.slots(coding).any(holds_too_many) {
-            return objections.lasting.push(format!(
-                "The storage class {name} puts more shards of a chunk on the node than its coding {coding} has parity, so objects that are written in this class cannot be read without the node. {WAY_OUT}"
-            ));
-        }
-        if !disks.is_draining && !writes_with(&is_other) {
-            return objections.lasting.push(format!(
-                "The storage class {name} takes no uploads without the node, because its coding {coding} has too little parity. {WAY_OUT}"
-            ));
-        }
-        // A store that is full takes no uploads with the node either.
-        let needed = if writes_with(&|disk| disks.roomy.contains(&disk)) {
-            &disks.roomy
-        } else {
-            &disks.ready
-        };
-        // The totals lack the chunks of running uploads.
-        let keeps_new_chunks = |slots: &[Slot]| {
-            let written = || slots.iter().map(|slot| slot.write_disk());
-            let proven = written().filter(|disk| is_other(*disk) && disks.proven.contains(disk));
-            written().all(is_other) || proven.count() >= coding.data()
-        };
-        if !writes_with(&|disk| is_other(disk) && needed.contains(&disk))
-            || !self.slots(coding).all(keeps_new_chunks)
-        {
-            objections.passing.push(format!(
-                "Too few disks would remain for the uploads of the storage class {name}."
-            ));
-        }
-    }
-
-    /// The slots that a coding uses in each partition.
-    fn slots(&self, coding: Coding) -> impl Iterator<Item = &[Slot]> {
-        let rows = self.rows.iter();
-        rows.filter_map(move |row| row.slots.get(..coding.shards()))
-    }
-
-    fn takes_upload(
-        &self,
-        coding: Coding,
-        slots: &[Slot],
-        disks: &Disks<'_>,
-        is_up: &dyn Fn(DiskId) -> bool,
-    ) -> bool {
-        let shards = slots.iter().map(|slot| {
-            let disk = slot.write_disk();
-            let state = if is_up(disk) {
-                ShardState::Stored
-            } else if disks.ready.contains(&disk) && !disks.own.contains(&disk) {
-                ShardState::Missing
-            } else {
-                ShardState::Offline
-            };
-            (
-                disks
-                    .all
-                    .get(&disk)
-                    .map(|member| FailureDomain::of(member, &self.rule.domain)),
-                state,
-            )
-        });
-        cairn_placement::writable(coding, self.rule.most_shards(), shards) != Writable::No
-    }
 }
 
 #[cfg(test)]

@@ -93,19 +93,9 @@ pub fn store_in(dirs: &[PathBuf]) -> Option<StoreIn> {
         let named: Vec<&Path> = dirs.iter().map(PathBuf::as_path).collect();
         return Some(StoreIn::Server(store.missing(&named)));
     }
-    Some(StoreIn::Nothing(Box::new(Survival {
-        are_missing_replaced: false,
-        coding: default_coding(dirs.len()).ok()?,
-        codings: Default::default(),
-        part: Part::Directory,
-        parts: dirs.len(),
-        incomplete: 0,
-        missing: Vec::new(),
-        repair: Default::default(),
-        rollbacks: Default::default(),
-        shared: Vec::new(),
-        voters: None,
-    })))
+    let coding = default_coding(dirs.len()).ok()?;
+    let store = Survival::whole(coding, Part::Directory, dirs.len(), 1);
+    Some(StoreIn::Nothing(Box::new(store)))
 }
 
 /// Whether a running process uses the shards of a data directory. The copy of a directory has the address of the

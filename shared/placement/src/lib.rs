@@ -24,6 +24,7 @@ pub mod plan;
 mod planned_table;
 mod pool_tables;
 mod shares;
+pub mod store_model;
 pub mod survival;
 pub mod table;
 mod topology;

@@ -3,10 +3,6 @@
 
 use cairn_model::{Coding, DomainLevel, limits};
 
-/// The only obstacle of a repair that is part of every move, and so needs no attention.
-pub const MOVES_AWAIT_UPLOADS: &str =
-    "The moving slots are copied, and wait for the end of uploads that began before they moved.";
-
 /// The parts that a store can lose: the shards of a chunk are on different ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
@@ -51,6 +47,8 @@ pub struct Voters {
     pub all: usize,
     /// The names of those that do not answer.
     pub missing: Vec<String>,
+    /// The nodes of the other voters.
+    pub current: Vec<u64>,
 }
 
 /// The shards that are known to be missing, whether all disks answer or not.
@@ -134,6 +132,26 @@ pub struct Survival {
 }
 
 impl Survival {
+    /// A store that lacks nothing, and has at most `per_part` shards of a chunk in each of its `parts`.
+    pub fn whole(coding: Coding, part: Part, parts: usize, per_part: usize) -> Self {
+        Self {
+            coding,
+            codings: CodingFacts {
+                per_part,
+                ..CodingFacts::default()
+            },
+            part,
+            parts,
+            incomplete: 0,
+            missing: Vec::new(),
+            are_missing_replaced: false,
+            repair: PendingRepair::default(),
+            rollbacks: Rollbacks::default(),
+            shared: Vec::new(),
+            voters: None,
+        }
+    }
+
     /// The number of parts that the store can lose while none is missing.
     #[must_use]
     pub fn losses(&self) -> usize {
@@ -250,7 +268,7 @@ impl Survival {
     /// What the metadata of a cluster survives.
     #[must_use]
     pub fn metadata(&self) -> Option<String> {
-        let Voters { all, missing } = self.voters.as_ref()?;
+        let Voters { all, missing, .. } = self.voters.as_ref()?;
         let all = *all;
         let now = match majority_losses(all).checked_sub(missing.len()) {
             _ if missing.is_empty() => String::new(),
@@ -458,19 +476,12 @@ mod tests {
     use super::*;
 
     fn server(data: u8, parity: u8, parts: usize) -> Survival {
-        Survival {
-            coding: Coding::new(data, parity).unwrap(),
-            codings: CodingFacts::default(),
-            part: Part::Directory,
+        Survival::whole(
+            Coding::new(data, parity).unwrap(),
+            Part::Directory,
             parts,
-            incomplete: 0,
-            missing: Vec::new(),
-            are_missing_replaced: false,
-            repair: PendingRepair::default(),
-            rollbacks: Default::default(),
-            shared: Vec::new(),
-            voters: None,
-        }
+            1,
+        )
     }
 
     #[test]
@@ -516,6 +527,7 @@ mod tests {
             voters: Some(Voters {
                 all: voters,
                 missing,
+                current: Vec::new(),
             }),
             ..server(4, 2, 6)
         }

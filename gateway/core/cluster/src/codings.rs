@@ -83,22 +83,9 @@ impl ClusterControl<'_> {
             )));
         }
         let rule = command.rule.clone().unwrap_or_default();
-        let survival = Survival {
-            are_missing_replaced: false,
-            coding,
-            codings: CodingFacts {
-                per_part: rule.most_shards(),
-                ..CodingFacts::default()
-            },
-            part: Part::of(rule.level(), cluster.nodes.is_empty()),
-            parts: usize::try_from(plan.domains).unwrap_or(0),
-            incomplete: 0,
-            missing: Vec::new(),
-            repair: Default::default(),
-            rollbacks: Default::default(),
-            shared: Vec::new(),
-            voters: None,
-        };
+        let part = Part::of(rule.level(), cluster.nodes.is_empty());
+        let parts = usize::try_from(plan.domains).unwrap_or(0);
+        let survival = Survival::whole(coding, part, parts, rule.most_shards());
         if !change.is_dry_run {
             self.commit_coding(Command::SetCoding(command)).await?;
         }

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_api::states::NodeRole;
+use cairn_api::states::{DiskLeaving, NodeRole};
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_placement::survival::{CodingFacts, Part, PendingRepair, Rollbacks, Survival, Voters};
 use cairn_wire::metadata as wire;
 use cairn_world::FaultKind;
 
-use super::info::{DiskInfo, Leaving, NodeInfo};
+use super::info::{DiskInfo, NodeInfo};
 use crate::{RepairInfo, tuning};
 
 /// Describes what a cluster survives whose objects are stored in `class`.
@@ -42,7 +42,7 @@ pub(super) fn of(
         None => known_away.contains(disk.id.as_slice()),
     };
     // Nothing is read from a lost disk, even if its node still reports it.
-    let is_lost = |disk: &&DiskInfo| disk.leaving == Some(Leaving::Lost);
+    let is_lost = |disk: &&DiskInfo| disk.leaving == Some(DiskLeaving::Lost);
     let is_missing = |disk: &&DiskInfo| is_away(disk) || is_lost(disk);
     let counts_repair = !planted(Bug::StatusIgnoresRepair);
     let work = status.work.filter(|_| counts_repair).unwrap_or_default();
@@ -115,7 +115,7 @@ fn metadata_copies(
         return None;
     }
     let has_failed = |disk: &&DiskInfo| {
-        let condition = disk.report.as_ref().map(|report| report.condition);
+        let condition = disk.report.as_ref().map(wire::DiskStatus::condition);
         disk.is_ready == Some(false)
             && places.of(disk).is_some()
             && condition != Some(wire::DiskCondition::LeftOut)
@@ -186,14 +186,25 @@ fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], status: &wire::Status
     let all = nodes.clone().count().min(limits::VOTERS_MAX);
     let mut missing: Vec<String> = nodes.clone().filter_map(trouble).collect();
     let working: Vec<&NodeInfo> = nodes.filter(|node| trouble(node).is_none()).collect();
+    let mut current: Vec<u64> = working.iter().map(|node| node.id).collect();
     // Relayed calls arrive, so broken links use up the reserve and never the majority.
     let reserve = (all.saturating_sub(1) / 2).saturating_sub(missing.len());
-    missing.extend(with_broken_links(working, status).into_iter().take(reserve));
-    Voters { all, missing }
+    for (node, name) in with_broken_links(working, status).into_iter().take(reserve) {
+        current.retain(|other| *other != node);
+        missing.push(name);
+    }
+    Voters {
+        all,
+        missing,
+        current,
+    }
 }
 
 /// Names one end of each broken link between `voters`. The two ends need a third voter to form a majority.
-fn with_broken_links(mut voters: Vec<&NodeInfo>, status: &wire::StatusAnswer) -> Vec<String> {
+fn with_broken_links(
+    mut voters: Vec<&NodeInfo>,
+    status: &wire::StatusAnswer,
+) -> Vec<(u64, String)> {
     let reports = |from: &NodeInfo, to: &NodeInfo| {
         let heard = status.health.iter().filter(|heard| heard.node == from.id);
         let mut faults = heard
@@ -205,10 +216,9 @@ fn with_broken_links(mut voters: Vec<&NodeInfo>, status: &wire::StatusAnswer) ->
     while let Some(voter) = voters.pop() {
         let is_cut_off = |other: &&&NodeInfo| reports(voter, other) || reports(other, voter);
         if let Some(other) = voters.iter().find(is_cut_off) {
-            let (voter, other) = (voter.name(), other.name());
-            names.push(format!(
-                "{voter} (it runs, but its link to {other} is broken)"
-            ));
+            let (name, other) = (voter.name(), other.name());
+            let name = format!("{name} (it runs, but its link to {other} is broken)");
+            names.push((voter.id, name));
         }
     }
     names
@@ -271,7 +281,7 @@ impl<'a> DiskPlaces<'a> {
         let (mut names, mut unknown) = (BTreeSet::new(), Vec::new());
         for disk in missing
             .iter()
-            .filter(|disk| disk.leaving != Some(Leaving::Lost))
+            .filter(|disk| disk.leaving != Some(DiskLeaving::Lost))
         {
             let is_on = |other: &&&DiskInfo| other.node == disk.node;
             let is_whole =

@@ -1,47 +1,21 @@
-//! Counts the failures after which the store still serves every object. This module does no I/O.
-//!
-//! | after the failures | needs |
-//! |---|---|
-//! | reads | k shards of every stored chunk, and a majority of the voters, each with a copy of the metadata |
-//! | uploads | also a partition of each storage class that meets the ack rule |
-//! | data | k shards of every stored chunk, and one voter of every majority |
-//!
-//! Each number holds for the worst choice of parts.
+//! Gives the reports of a cluster to the [`StoreModel`], and puts the result into words. This module does no I/O.
 
-mod uploads;
+use std::collections::BTreeSet;
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use cairn_api::states::FailingPart;
+use cairn_api::cluster::Tolerance;
+use cairn_api::states::{DiskLeaving, FailingPart};
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, DomainLevel};
-use cairn_placement::Survival;
+use cairn_placement::store_model::{
+    ClassLayout, CurrentVoter, DataMargin, DiskAbility, FailureUnit, Location, StoreModel,
+};
 use cairn_placement::survival::{Part, Voters};
+use cairn_placement::{ShardSpread, Survival};
 use cairn_wire::metadata as wire;
 use cairn_wire::pools::PoolCoding;
 
-use super::info::{ClusterInfo, DiskInfo, Leaving, NodeInfo};
+use super::info::{ClusterInfo, DiskInfo, NodeInfo};
 use super::survival::DiskPlaces;
-
-/// The failures that a store tolerates now.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ToleranceInfo {
-    pub part: FailingPart,
-    /// The failures after which every object can be read. `None` if some data cannot be read now.
-    pub reads: Option<usize>,
-    /// The failures after which uploads work too. `None` if they may fail now.
-    pub uploads: Option<usize>,
-    /// The failures that lose no acknowledged data. `None` if some data cannot be read now.
-    pub data: Option<usize>,
-    /// Whether a disk, a voter or a shard is missing.
-    pub is_degraded: bool,
-    /// The nodes that have stopped responding to this gateway, and that the metadata does not miss yet.
-    pub unreachable_nodes: BTreeSet<u64>,
-    /// The sentence about `reads`.
-    pub summary: String,
-    /// Sentences about the numbers that differ from `reads`, and about the machines that have just stopped responding.
-    pub details: Vec<String>,
-}
 
 /// All that the tolerance follows from.
 pub(super) struct ToleranceFacts<'a> {
@@ -55,27 +29,35 @@ pub(super) struct ToleranceFacts<'a> {
 }
 
 impl ToleranceFacts<'_> {
-    pub(super) fn tolerance(&self) -> ToleranceInfo {
-        let (part, survival) = (self.failing_part(), self.survival);
-        let shards = self.shard_failures();
-        let (quorum, metadata) = self.voter_failures(&part).unwrap_or((shards, shards));
-        let (reads, data) = (shards.min(quorum), shards.min(metadata));
-        let is_readable = survival.losses_now().is_some();
-        let mut tolerance = ToleranceInfo {
-            reads: is_readable.then_some(reads),
-            uploads: self.upload_failures(&part, reads),
-            part,
-            data: is_readable.then_some(data),
-            is_degraded: self.is_degraded(),
-            unreachable_nodes: self.unreachable_nodes(),
+    pub(super) fn tolerance(&self) -> Tolerance {
+        let (store, standard) = (self.model(), self.cluster.classes.first());
+        let level = standard.and_then(|class| DomainLevel::from_name(&class.domain));
+        let level = level.unwrap_or(DomainLevel::Disk);
+        let failures = store.tolerated_failures(level, &self.margins(level), &self.classes());
+        let is_readable = self.survival.losses_now().is_some();
+        let unreachable = self.unreachable_nodes();
+        let ids = unreachable.iter().map(|node| format!("{node:016x}"));
+        let mut tolerance = Tolerance {
+            part: match failures.unit {
+                FailureUnit::Directory => FailingPart::Directory,
+                FailureUnit::Disk => FailingPart::Disk,
+                FailureUnit::Node => FailingPart::Node,
+                FailureUnit::Machine => FailingPart::Machine,
+                FailureUnit::Zone => FailingPart::Zone,
+            },
+            reads: is_readable.then_some(failures.reads),
+            uploads: failures.uploads,
+            data: is_readable.then_some(failures.data),
+            degraded: self.is_degraded(),
+            unreachable_nodes: ids.collect(),
             summary: "Some data cannot be read.".to_owned(),
             details: Vec::new(),
         };
         if is_readable {
-            tolerance.describe(reads, shards, survival.voters.as_ref());
+            describe(&mut tolerance, failures.reads, failures.shards, &store);
         }
         let places = DiskPlaces::new(&self.info.nodes);
-        let unreachable = tolerance.unreachable_nodes.iter();
+        let unreachable = unreachable.iter();
         let names: Vec<String> = unreachable.map(|node| places.node(*node)).collect();
         let names = cairn_placement::survival::names(&names);
         let sentence = names.map(|names| {
@@ -86,30 +68,71 @@ impl ToleranceFacts<'_> {
         tolerance
     }
 
-    /// Nodes count as parts only if all of them run on one machine, as directories do if they share a device.
-    fn failing_part(&self) -> FailingPart {
-        let nodes = self.info.nodes.iter();
-        let addresses = nodes.map(|node| node.address.as_str());
-        let addresses: BTreeSet<&str> = addresses.filter(|address| !address.is_empty()).collect();
-        let hosts: BTreeSet<&str> = addresses.iter().copied().map(host).collect();
-        match self.survival.part {
-            Part::Zone => FailingPart::Zone,
-            Part::Node if hosts.len() == 1 && addresses.len() > 1 => FailingPart::Node,
-            Part::Node => FailingPart::Machine,
-            Part::Directory | Part::Disk if self.survival.shared.is_empty() => FailingPart::Disk,
-            Part::Directory | Part::Disk => FailingPart::Directory,
+    fn model(&self) -> StoreModel<'_> {
+        let node = |id: u64| self.info.nodes.iter().find(|node| node.id == id);
+        let disks = self.info.disks.iter().filter_map(|disk| {
+            let location = Location {
+                node: disk.node,
+                zone: &disk.zone,
+                address: node(disk.node).map_or("", |node| &node.address),
+                device: disk.shared_device().map_or("", |(_, device)| device),
+            };
+            let ability = match &disk.report {
+                _ if self.is_missing(disk) => DiskAbility::Offline,
+                Some(report) if report.condition() == wire::DiskCondition::Filled => {
+                    DiskAbility::Filled
+                }
+                Some(report) => DiskAbility::Working { free: report.free },
+                None => DiskAbility::HEALTHY,
+            };
+            Some((disk_id(disk)?, (location, ability)))
+        });
+        let voters = self.survival.voters.as_ref();
+        let voters =
+            voters.filter(|_| !self.is_one_machine() && !planted(Bug::StatusIgnoresVoters));
+        let unreachable = self.unreachable_nodes();
+        let current = voters.iter().flat_map(|voters| &voters.current);
+        let current = current
+            .filter_map(|id| node(*id))
+            .filter(|node| node.votes && !unreachable.contains(&node.id) && !self.has_no_copy(node))
+            .map(|node| CurrentVoter {
+                location: Location {
+                    node: node.id,
+                    zone: &node.zone,
+                    address: &node.address,
+                    device: "",
+                },
+                copies: self.metadata_copies(node),
+            });
+        StoreModel {
+            disks: disks.collect(),
+            voters: voters.map_or(0, |voters| voters.all),
+            current_voters: current.collect(),
         }
     }
 
-    /// Identifies the zone, the machine, the node or the disk that has `disk`.
-    fn place(&self, part: &FailingPart, disk: &DiskInfo) -> String {
-        let node = || self.info.nodes.iter().find(|node| node.id == disk.node);
-        match part {
-            FailingPart::Zone => disk.zone.clone(),
-            FailingPart::Machine => node().map_or("", |node| host(&node.address)).to_owned(),
-            FailingPart::Node => disk.node.to_string(),
-            _ => hex::encode(&disk.id),
-        }
+    fn classes(&self) -> Vec<ClassLayout<'_>> {
+        let pools = self.cluster.pool_set();
+        let layout = |PoolCoding { pool, coding }| {
+            let (rule, rows) = (pools.rule(pool)?, self.cluster.table(pool).iter());
+            let rows = rows.filter_map(|row| cairn_data::view::partition(row).ok());
+            let spread = ShardSpread {
+                level: rule.level().unwrap_or(DomainLevel::Disk),
+                per_domain: rule.most_shards(),
+            };
+            Some(ClassLayout {
+                coding,
+                spread,
+                rows: rows.collect(),
+            })
+        };
+        active_schemes(pools.all()).filter_map(layout).collect()
+    }
+
+    /// Whether the disks of a single machine are counted. Its margin then includes the copies of the metadata.
+    fn is_one_machine(&self) -> bool {
+        matches!(self.survival.part, Part::Directory | Part::Disk)
+            && self.survival.repair.metadata_copies.is_some()
     }
 
     fn away(&self, disk: &DiskInfo) -> Option<&wire::AwayDisk> {
@@ -117,15 +140,14 @@ impl ToleranceFacts<'_> {
     }
 
     fn is_reported_missing(&self, disk: &DiskInfo) -> bool {
-        disk.leaving == Some(Leaving::Lost)
+        disk.leaving == Some(DiskLeaving::Lost)
             || (disk.report.is_some() && disk.is_ready != Some(true))
             || self.away(disk).is_some()
     }
 
     /// Whether only this gateway knows that the disk is missing.
     fn is_unreachable(&self, disk: &DiskInfo) -> bool {
-        let id = disk.id.as_slice().try_into().ok().map(DiskId);
-        !self.is_reported_missing(disk) && !id.is_some_and(self.is_reachable)
+        !self.is_reported_missing(disk) && !disk_id(disk).is_some_and(self.is_reachable)
     }
 
     fn is_missing(&self, disk: &DiskInfo) -> bool {
@@ -149,159 +171,101 @@ impl ToleranceFacts<'_> {
             || self.repair.and_then(|repair| repair.least_spare).is_some()
     }
 
-    /// The failures that the shards of all storage classes survive.
-    fn shard_failures(&self) -> usize {
-        let level = self
-            .info
-            .failure_domain
-            .as_deref()
-            .and_then(DomainLevel::from_name);
-        let domains = |is_chosen: &dyn Fn(&DiskInfo) -> bool| {
+    /// The margins of `STANDARD`, and of the weakest data of any storage class.
+    fn margins(&self, level: DomainLevel) -> [DataMargin; 2] {
+        let margin = |domains, is_uncounted: &dyn Fn(&DiskInfo) -> bool| {
             let disks = self.info.disks.iter();
-            let chosen = disks.filter(|disk| disk.partitions > 0 && is_chosen(disk));
-            let places: BTreeSet<String> = chosen
-                .map(|disk| self.place(&part_at(level), disk))
-                .collect();
-            places.len()
+            let missing = disks.filter(|disk| disk.partitions > 0 && self.is_missing(disk));
+            let uncounted = missing.filter(|disk| is_uncounted(disk));
+            let uncounted = uncounted.filter_map(disk_id).collect();
+            DataMargin { domains, uncounted }
         };
         let counted = self.repair.filter(|repair| !repair.counting);
         let stored = counted.and_then(|all| all.protection.iter().map(|data| data.spare).min());
-        let (weakest, uncounted) = if let Some(spare) = stored {
-            let uncounted = domains(&|disk| self.is_missing(disk) && self.away(disk).is_none());
-            (usize::try_from(spare).unwrap_or(0), uncounted)
+        let weakest = if let Some(spare) = stored {
+            let spare = usize::try_from(spare).unwrap_or(0);
+            margin(spare, &|disk| self.away(disk).is_none())
         } else {
             // Without counted data, the schemes tell what the next object will survive.
             let pools = self.cluster.pool_set();
-            let schemes = active_schemes(pools.all()).map(|stored| pools.losses(stored).of(level));
+            let schemes = active_schemes(pools.all()).map(|own| pools.losses(own).of(Some(level)));
             let is_emptied = |away: &wire::AwayDisk| away.remedy() == wire::Remedy::Emptied;
-            let missing =
-                domains(&|disk| self.is_missing(disk) && !self.away(disk).is_some_and(is_emptied));
-            (schemes.min().unwrap_or(0), missing)
+            let has_slots = |disk: &DiskInfo| !self.away(disk).is_some_and(is_emptied);
+            margin(schemes.min().unwrap_or(0), &has_slots)
         };
-        let standard = self.survival.losses_now().unwrap_or(0);
-        let standard = standard.saturating_sub(domains(&|disk| self.is_unreachable(disk)));
-        let spare = standard.min(weakest.saturating_sub(uncounted));
-        if self.failing_part() != FailingPart::Machine {
-            return spare;
+        let mut standard = self.survival.losses_now().unwrap_or(0);
+        // Copies of the metadata on one SSD are lost together, which only the heartbeat of their process knows.
+        let devices = self.reported_copies(self.status.leader);
+        if let Some(copies) = devices.filter(|_| self.is_one_machine()) {
+            standard = standard.min((copies as usize).saturating_sub(1));
         }
-        let working = self.info.disks.iter().filter(|disk| !self.is_missing(disk));
-        let machines: BTreeMap<u64, String> = working
-            .map(|disk| (disk.node, self.place(&FailingPart::Machine, disk)))
-            .collect();
-        failures_within(spare, machines.into_values())
+        [margin(standard, &|disk| self.is_unreachable(disk)), weakest]
     }
 
-    /// The failures that leave a majority of the voters, and those that leave one voter of every majority. Returns `None` if
-    /// the survival of the shards includes that of the metadata.
-    fn voter_failures(&self, part: &FailingPart) -> Option<(usize, usize)> {
-        let counts_disks = matches!(self.survival.part, Part::Directory | Part::Disk);
-        let is_included = counts_disks && self.survival.repair.metadata_copies.is_some();
-        let voters = self.survival.voters.as_ref();
-        let voters = voters.filter(|_| !is_included && !planted(Bug::StatusIgnoresVoters))?;
-        let unreachable = self.unreachable_nodes();
-        let nodes = self.info.nodes.iter();
-        let (unnoticed, working): (Vec<&NodeInfo>, Vec<&NodeInfo>) = nodes
-            .filter(|node| node.votes && !node.is_silent())
-            .filter(|node| !self.status.stalled.contains(&node.id))
-            .partition(|node| unreachable.contains(&node.id) || self.has_no_copy(node));
-        let failures = |spare: usize| {
-            if counts_disks {
-                let copies = working.iter().map(|node| self.metadata_copies(node));
-                let mut copies: Vec<usize> = copies.collect();
-                copies.sort_unstable();
-                return copies
-                    .iter()
-                    .take(spare + 1)
-                    .sum::<usize>()
-                    .saturating_sub(1);
-            }
-            let place = |node: &&NodeInfo| match part {
-                FailingPart::Zone => node.zone.clone(),
-                FailingPart::Machine => host(&node.address).to_owned(),
-                _ => node.id.to_string(),
-            };
-            failures_within(spare, working.iter().map(place))
-        };
-        let missing = voters.missing.len() + unnoticed.len();
-        let spare = voters.all.saturating_sub(majority(voters) + missing);
-        Some((failures(spare), failures(majority(voters) - 1)))
-    }
-
-    fn reported_copies(&self, node: &NodeInfo) -> Option<u32> {
-        let report = self.status.health.iter().find(|one| one.node == node.id)?;
+    fn reported_copies(&self, node: u64) -> Option<u32> {
+        let report = self.status.health.iter().find(|one| one.node == node)?;
         report.health.as_ref()?.metadata_copies
     }
 
     /// Whether a voter runs, but has had to close its metadata.
     fn has_no_copy(&self, node: &NodeInfo) -> bool {
-        node.votes && self.reported_copies(node) == Some(0)
+        node.votes && self.reported_copies(node.id) == Some(0)
     }
 
     /// The copies of a voter that works. A copy on a failed disk may not have met the error yet.
     fn metadata_copies(&self, node: &NodeInfo) -> usize {
-        let copies = self.reported_copies(node);
+        let copies = self.reported_copies(node.id);
         let has_failed = |disk: &&DiskInfo| disk.node == node.id && disk.is_ready == Some(false);
         let failed = self.info.disks.iter().filter(has_failed).count();
         (copies.unwrap_or(1) as usize).saturating_sub(failed).max(1)
     }
 }
 
-impl ToleranceInfo {
-    fn describe(&mut self, reads: usize, shards: usize, voters: Option<&Voters>) {
-        let (part, data) = (&self.part, self.data.unwrap_or(0));
-        let (next, more) = if self.is_degraded {
-            ("Another", " more")
+fn describe(tolerance: &mut Tolerance, reads: usize, shards: usize, store: &StoreModel<'_>) {
+    let (part, data) = (&tolerance.part, tolerance.data.unwrap_or(0));
+    let (next, more) = if tolerance.degraded {
+        ("Another", " more")
+    } else {
+        ("One", "")
+    };
+    let failures = |number: usize| {
+        let plural = if number == 1 { "" } else { "s" };
+        format!("{number}{more} {part} failure{plural}")
+    };
+    tolerance.summary = match (reads, data) {
+        (0, 0) => format!("{next} {part} failure could lose data."),
+        (0, _) => format!("{next} {part} failure could make objects unavailable."),
+        _ => format!("All objects stay readable after {}.", failures(reads)),
+    };
+    if shards > reads {
+        let survives = if data > reads {
+            format!("The data survives {}", failures(data))
         } else {
-            ("One", "")
+            format!("The shards survive {}", failures(shards))
         };
-        let failures = |number: usize| {
-            let plural = if number == 1 { "" } else { "s" };
-            format!("{number}{more} {part} failure{plural}")
+        let needed = match store.voters {
+            0 | 1 => "its only voter".to_owned(),
+            all => format!("{} of its {all} voters", store.majority()),
         };
-        self.summary = match (reads, data) {
-            (0, 0) => format!("{next} {part} failure could lose data."),
-            (0, _) => format!("{next} {part} failure could make objects unavailable."),
-            _ => format!("All objects stay readable after {}.", failures(reads)),
-        };
-        if let Some(voters) = voters.filter(|_| shards > reads) {
-            let survives = if data > reads {
-                format!("The data survives {}", failures(data))
-            } else {
-                format!("The shards survive {}", failures(shards))
-            };
-            let needed = match voters.all {
-                0 | 1 => "its only voter".to_owned(),
-                all => format!("{} of its {all} voters", majority(voters)),
-            };
-            self.details
-                .push(format!("{survives}, but the metadata needs {needed}."));
-        }
-        let uploads = self.uploads.filter(|uploads| *uploads < reads);
-        self.details.extend(uploads.map(|uploads| match uploads {
+        tolerance
+            .details
+            .push(format!("{survives}, but the metadata needs {needed}."));
+    }
+    let uploads = tolerance.uploads.filter(|uploads| *uploads < reads);
+    tolerance
+        .details
+        .extend(uploads.map(|uploads| match uploads {
             0 => format!("{next} {part} failure could stop uploads."),
             _ => format!("Uploads are guaranteed only up to {}.", failures(uploads)),
         }));
-        if *part == FailingPart::Node {
-            self.details
+    if *part == FailingPart::Node {
+        tolerance.details
                 .push("All nodes run on one machine. If they share a file system, the capacity counts its space several times.".to_owned());
-        }
     }
 }
 
-fn part_at(level: Option<DomainLevel>) -> FailingPart {
-    match level {
-        Some(DomainLevel::Zone) => FailingPart::Zone,
-        Some(DomainLevel::Node) => FailingPart::Node,
-        Some(DomainLevel::Disk) | None => FailingPart::Disk,
-    }
-}
-
-fn host(address: &str) -> &str {
-    address.rsplit_once(':').map_or(address, |(host, _)| host)
-}
-
-fn majority(voters: &Voters) -> usize {
-    voters.all / 2 + 1
+fn disk_id(disk: &DiskInfo) -> Option<DiskId> {
+    disk.id.as_slice().try_into().ok().map(DiskId)
 }
 
 /// The schemes in which storage classes write new chunks.
@@ -310,27 +274,6 @@ fn active_schemes(pools: &[wire::Pool]) -> impl Iterator<Item = PoolCoding> {
         let active = pool.uses.iter().filter(|one| !one.is_given_up);
         active.filter_map(move |one| pool.coding_of(one))
     })
-}
-
-/// The parts with the number of members in each, the largest first. `places` has the part of each member.
-fn largest_first<T: Ord>(places: impl Iterator<Item = T>) -> Vec<(T, usize)> {
-    let mut sizes: BTreeMap<T, usize> = BTreeMap::new();
-    for place in places {
-        *sizes.entry(place).or_default() += 1;
-    }
-    let mut sizes: Vec<(T, usize)> = sizes.into_iter().collect();
-    sizes.sort_by_key(|(_, size)| std::cmp::Reverse(*size));
-    sizes
-}
-
-/// How many parts can fail without taking more than `spare` members with them.
-fn failures_within(spare: usize, places: impl Iterator<Item = String>) -> usize {
-    let mut lost = 0;
-    let fits = |(_, size): &(String, usize)| {
-        lost += size;
-        lost <= spare
-    };
-    largest_first(places).into_iter().take_while(fits).count()
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use cairn_model::{Coding, DiskId, DomainLevel, NodeId};
 use cairn_objects::lifecycle::Day;
 use cairn_objects::storage_class::rank;
 use cairn_objects::{Code, S3Error};
+use cairn_placement::store_model::{self, ClassLayout, DiskAbility, StoreModel};
 use cairn_placement::{LossRule, PartitionRow, PartitionTable, PoolTables, ShardSpread, Slot};
 use cairn_wire::metadata as wire;
 use cairn_wire::pools::{PoolCoding, PoolSet, STANDARD};
@@ -248,6 +249,28 @@ impl View {
         table.expect("a view has the tables of its classes")
     }
 
+    /// Returns the model of the disks with this `ability`, and the layout of `STANDARD`.
+    pub fn model(
+        &self,
+        ability: impl Fn(DiskId) -> DiskAbility,
+    ) -> (StoreModel<'_>, ClassLayout<'_>) {
+        let mut store = StoreModel::default();
+        for (disk, Location { node, zone }) in &self.disks {
+            let location = store_model::Location {
+                node: node.0,
+                zone,
+                ..Default::default()
+            };
+            store.disks.insert(*disk, (location, ability(*disk)));
+        }
+        let standard = ClassLayout {
+            coding: self.standard.coding,
+            spread: self.standard.spread,
+            rows: self.table().rows().into(),
+        };
+        (store, standard)
+    }
+
     /// Returns whether a member is declared lost.
     pub(crate) fn has_lost_disks(&self) -> bool {
         self.loss.disks.len() < self.disks.len()
@@ -351,7 +374,11 @@ fn location(row: wire::Disk) -> Result<(DiskId, Location), QueryError> {
     Ok((disk(&row.disk)?, location))
 }
 
-fn partition(row: &wire::PartitionRow) -> Result<PartitionRow, QueryError> {
+/// Reads a row of a partition table.
+///
+/// # Errors
+/// `Protocol` if a disk ID is malformed.
+pub fn partition(row: &wire::PartitionRow) -> Result<PartitionRow, QueryError> {
     let slot = |(at, current): (usize, &Bytes)| {
         let next = row.next.get(at).filter(|next| !next.is_empty());
         Ok(Slot {

@@ -1,5 +1,6 @@
+use cairn_model::Coding;
 use cairn_state::keyspace::chunk_index::TotalRow;
-use cairn_wire::metadata::{self as wire, DiskRollback, Pool, PoolUse, Rollback};
+use cairn_wire::metadata::{self as wire, DiskRollback, Pool, PoolRule, PoolUse, Rollback};
 
 use super::*;
 use crate::moves::tests::{bytes, id, lose, moving};
@@ -202,6 +203,15 @@ fn uploads_count_although_they_have_no_rows() {
     });
     expect(Yes, "", |store| {
         (1..=3).for_each(|node| store.report(node, |disk| disk.free = 0));
+    });
+}
+
+#[test]
+fn a_shard_outside_its_slot_may_be_on_the_node() {
+    expect(NotYet, "without the node: 7", |store| {
+        let mut displaced = total(0, 5, 4, 0b11);
+        displaced.key.elsewhere = 2;
+        store.totals.push(displaced);
     });
 }
 

@@ -37,7 +37,7 @@ impl Store {
         }
     }
 
-    fn tolerance(&self) -> ToleranceInfo {
+    fn tolerance(&self) -> Tolerance {
         let info = ClusterInfo::with_repair(&self.cluster, &self.status, self.repair.clone());
         let facts = ToleranceFacts {
             info: &info,
@@ -129,6 +129,33 @@ fn a_voter_outlives_disks_only_with_copies_that_it_has_reported() {
 }
 
 #[test]
+fn a_server_counts_its_devices_and_not_its_directories() {
+    let mut store = Store::new("disk", &[], 0);
+    for node in &mut store.status.nodes[..2] {
+        node.disks[0].shared_device = "8:1".to_owned();
+    }
+    assert_eq!(
+        store.tolerance().summary,
+        "All objects stay readable after 1 disk failure."
+    );
+}
+
+#[test]
+fn copies_of_the_metadata_on_one_ssd_count_once() {
+    let mut store = Store::new("disk", &[], 0);
+    (store.status.leader, store.status.metadata_copies) = (1, Some(3));
+    store.status.health = vec![wire::NodeHealth {
+        node: 1,
+        silent_ms: 0,
+        health: Some(wire::Health {
+            metadata_copies: Some(2),
+            ..Default::default()
+        }),
+    }];
+    assert_eq!(store.reads(), 1);
+}
+
+#[test]
 fn the_weakest_stored_scheme_decides() {
     let mut store = Store::new("node", &MACHINES, 5);
     let data = |spare| wire::Protection {
@@ -158,7 +185,7 @@ fn a_machine_counts_as_failed_before_the_metadata_misses_it() {
         found.details,
         ["Not responding: e:1. For a few seconds, the tolerance can be higher than shown."]
     );
-    assert_eq!(Vec::from_iter(found.unreachable_nodes), [5]);
+    assert_eq!(found.unreachable_nodes, ["0000000000000005"]);
 }
 
 #[test]
