@@ -40,8 +40,8 @@ mod volume;
 
 pub use background::{BackgroundStep, Progress, ScrubReport};
 pub use node::{
-    DirectoryNotes, DiskReport, DiskSource, DiskState, DiskStatus, DiskTiming, PartitionUpdate,
-    RowUpdate, StorageNode, retry_pause,
+    DirectoryNotes, DiskReport, DiskSource, DiskState, DiskStatus, DiskTiming, MirroredIndex,
+    PartitionUpdate, RowUpdate, StorageNode, retry_pause,
 };
 pub use rebuild::Rebuilder;
 pub use settings::{Drive, Settings, SettingsError};

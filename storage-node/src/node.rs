@@ -2,6 +2,7 @@
 
 mod faults;
 mod fence;
+mod index_mirror;
 mod intake;
 mod inventory;
 mod isolation;
@@ -47,6 +48,7 @@ use crate::thread_pool::ThreadPool;
 use crate::volume::{
     Damage, IndexEngine, Job, OpenError, Purpose, Reservation, ScrubCounts, Source, Volume,
 };
+pub use index_mirror::MirroredIndex;
 use intake::LeftOut;
 use maintenance::Maintenance;
 use partitions::{Access, Partitions};

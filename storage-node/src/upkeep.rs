@@ -40,7 +40,7 @@ pub async fn keep(storage: &Arc<StorageNode>, metadata: &dyn MetadataService, cl
         keep_placement(storage, metadata, clock),
         report_damage(storage, metadata, clock),
         counting::keep(storage, metadata, clock),
-        storage.keep_disks()
+        storage.keep_disks(clock)
     );
 }
 

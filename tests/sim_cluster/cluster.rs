@@ -30,6 +30,7 @@ use crate::node::{Node, VoterTuning};
 use crate::peers::{keep_members, peers};
 use crate::process::Process;
 use crate::sites::wan::Place;
+use crate::ssd::Ssd;
 use crate::trace::Trace;
 use crate::truth::DiskTruth;
 
@@ -61,6 +62,8 @@ pub(crate) struct ClusterShape {
     pub(crate) zones: u64,
     /// The data disks of each machine, also of those that join later.
     pub(crate) disks: usize,
+    /// Whether each machine has an SSD for its indexes and its metadata.
+    pub(crate) has_ssds: bool,
     pub(crate) coding: &'static str,
     pub(crate) domain: &'static str,
 }
@@ -131,6 +134,7 @@ impl Cluster {
                 voters: VOTERS,
                 zones: 0,
                 disks: 1,
+                has_ssds: false,
                 coding: "4+2",
                 domain: "node",
             },
@@ -188,6 +192,7 @@ impl Cluster {
         for _ in 1..self.shape.disks {
             machine.add_disk();
         }
+        machine.ssd = self.shape.has_ssds.then(Ssd::default);
         *machine.members.lock().unwrap() = self.known.lock().unwrap().clone();
         self.machines.insert(id, machine);
         id

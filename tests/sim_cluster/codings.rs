@@ -23,6 +23,7 @@ pub(crate) const THREE_MACHINES: ClusterShape = ClusterShape {
     voters: 3,
     zones: 0,
     disks: 4,
+    has_ssds: false,
     coding: "2+2",
     domain: "disk",
 };

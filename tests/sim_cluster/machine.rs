@@ -17,6 +17,7 @@ use cairn_wire::metadata::MembersAnswer;
 use cairn_world::sim::{SeededRng, SimDisk};
 
 use crate::clock::MachineTime;
+use crate::ssd::Ssd;
 
 /// The sizes of data disks in bytes. They differ, so that the disks get different numbers of slots.
 const CAPACITIES: [u64; 4] = [3 << 38, 1 << 40, 1 << 40, 3 << 39];
@@ -128,6 +129,8 @@ pub(crate) struct Machine {
     /// The index of the segments, which is a cache.
     pub(crate) index: MemoryStore,
     pub(crate) further: Vec<FurtherDisk>,
+    /// The SSD with the mirrors of all indexes. The disk of the voter is a part of it.
+    pub(crate) ssd: Option<Ssd>,
     /// The metadata, if the machine votes.
     pub(crate) voter: Option<VoterDisk>,
     pub(crate) time: MachineTime,
@@ -159,6 +162,7 @@ impl Machine {
             capacity,
             index: MemoryStore::new(),
             further: Vec::new(),
+            ssd: None,
             voter,
             time,
             members: Arc::default(),
@@ -207,6 +211,9 @@ impl Machine {
         for disk in &mut self.further {
             disk.shards = after(&disk.shards);
             disk.index = disk.index.crash_keeping(kept(&mut self.random));
+        }
+        if let Some(ssd) = &mut self.ssd {
+            *ssd = ssd.after_crash(kept(&mut self.random));
         }
         if let Some(voter) = &mut self.voter {
             let batches = kept(&mut self.random);

@@ -4,7 +4,7 @@
 //! ```text
 //!   main ─ options ─ seeded (random numbers of libraries)
 //!    └─ run   start ─> [ storm: workload with faults ─> heal ─> checks ] x rounds ─> quiet period ─> checks
-//!        ├─ cluster ─┬─ machine   disks, stores and clock: all that survives a crash
+//!        ├─ cluster ─┬─ machine, ssd   disks, stores and clock: all that survives a crash
 //!        │           ├─ node, gateway   the services of the product, connected as in `cairn`
 //!        │           ├─ process   running, suspended or dead
 //!        │           ├─ peers     calls between processes, for the clients of `cairn-node`
@@ -72,6 +72,7 @@ mod run;
 mod seeded;
 mod sent_objects;
 mod sites;
+mod ssd;
 mod trace;
 mod truth;
 mod versions;

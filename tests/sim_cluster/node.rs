@@ -12,10 +12,11 @@ use cairn_metadata::{Metadata, Planner};
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::MetadataService;
 use cairn_storage_node::{
-    DiskSource, Progress, Rebuilder, Settings as StorageSettings, StorageNode, upkeep,
+    DiskSource, Drive, IndexEngine, MirroredIndex, Progress, Rebuilder,
+    Settings as StorageSettings, StorageNode, upkeep,
 };
 use cairn_world::sim::SimEntropy;
-use cairn_world::{Clock, Disk, Entropy, IdleClock};
+use cairn_world::{Clock, Disk, Entropy, Fault, FaultKind, IdleClock};
 use tokio::sync::watch;
 
 use crate::cluster::{CLUSTER, address};
@@ -222,15 +223,25 @@ impl Node {
 }
 
 fn open_storage(machine: &Machine, entropy: &Arc<dyn Entropy>) -> Result<Arc<StorageNode>, String> {
-    let source = DiskSource {
-        disk: Arc::new(machine.shards.clone()),
-        index: Box::new(machine.index.clone()),
-    };
-    let further = machine.further.iter().map(|one| DiskSource {
-        disk: Arc::new(one.shards.clone()),
-        index: Box::new(one.index.clone()),
+    let further = machine.further.iter().map(|one| (&one.shards, &one.index));
+    let disks = std::iter::once((&machine.shards, &machine.index)).chain(further);
+    let sources = disks.enumerate().map(|(position, (shards, index))| {
+        let mut index: Box<dyn IndexEngine> = Box::new(index.clone());
+        if let Some(ssd) = &machine.ssd {
+            let fault = Fault {
+                kind: FaultKind::ShardDisk,
+                part: "ssd".to_owned(),
+                problem: "the SSD is not in use".to_owned(),
+                remedy: "Replace the SSD".to_owned(),
+            };
+            let mirror = ssd.mirror(position);
+            let mirrored = MirroredIndex::new(index, mirror, fault, Drive::Inline, entropy);
+            index = Box::new(mirrored);
+        }
+        let disk = Arc::new(shards.clone());
+        DiskSource { disk, index }
     });
-    let sources = std::iter::once(source).chain(further).collect();
+    let sources = sources.collect();
     let settings = StorageSettings::inline(SEGMENT);
     let node = NodeId(machine.id);
     StorageNode::open(CLUSTER, node, sources, &settings, entropy)

@@ -14,11 +14,12 @@ impl FaultSource for StorageNode {
             problem: format!("the directory is not in use, so its shards cannot be read: {}", one.why),
             remedy: "Check the disk and its mount point. Cairn takes the directory back when it works again. If the disk is permanently gone, follow the runbook \"Replace a failed disk\"".to_owned(),
         });
-        let reports = self.last_report();
+        let (reports, slots) = (self.last_report(), self.slots());
         reports
             .iter()
             .filter_map(of_open_disk)
             .chain(left_out)
+            .chain(slots.iter().filter_map(|slot| slot.source.index.fault()))
             .collect()
     }
 }

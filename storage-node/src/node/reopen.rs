@@ -53,7 +53,7 @@ pub(super) struct DiskSlot {
     /// Whether the last test of the failed disk has found that it can be read but not written.
     pub(super) is_read_only: AtomicBool,
     device: Mutex<Arc<SharedDevice>>,
-    source: DiskSource,
+    pub(super) source: DiskSource,
     identity: VolumeIdentity,
     settings: Settings,
     entropy: Arc<dyn Entropy>,
@@ -121,8 +121,28 @@ impl DiskSlot {
         }
     }
 
+    async fn keep(self: Arc<Self>, rounds: &dyn Clock) {
+        tokio::join!(self.keep_open(), self.tend_index(rounds));
+    }
+
+    /// Tests and fills the mirror of the index, if there is one. An idle process tests a complete mirror less often.
+    async fn tend_index(self: &Arc<Self>, rounds: &dyn Clock) {
+        loop {
+            let now = rounds.monotonic();
+            let tended = self.blocking(move |slot| Ok(slot.source.index.tend(now)));
+            let Some(pause) = tended.await.unwrap_or(Some(RETRY_EVERY)) else {
+                return;
+            };
+            if pause < RETRY_EVERY || self.source.index.fault().is_some() {
+                rounds.sleep(pause).await;
+            } else {
+                rounds.next_round(pause).await;
+            }
+        }
+    }
+
     /// Opens the disk again after each failure.
-    async fn keep(self: Arc<Self>) {
+    async fn keep_open(self: &Arc<Self>) {
         while let Ok(disk) = self.open_disk() {
             disk.volume.failed.notified().await;
             self.state_changed.notify_one();
@@ -212,9 +232,7 @@ impl DiskSlot {
         if OfflineDisk::identity(disk) != Some(self.identity) {
             return Err(OpenError::Damaged("its identity cannot be read".to_owned()));
         }
-        Volume::check_writable(disk)?;
-        let _running = self.activity.begin(Operation::Index);
-        Ok(self.source.index.check_writable()?)
+        Ok(Volume::check_writable(disk)?)
     }
 
     /// Drops the volume, which has the locks of the directory and of the index.
@@ -313,9 +331,10 @@ impl DiskSlot {
 }
 
 impl StorageNode {
-    /// Isolates disks that hang or are slow and opens failed disks again, for as long as the future is polled.
+    /// Isolates disks that hang or are slow and opens failed disks again, for as long as the future is polled. The
+    /// clock `rounds` paces the mirrors of the indexes.
     #[boxed]
-    pub(crate) async fn keep_disks(&self) {
+    pub(crate) async fn keep_disks(&self, rounds: &dyn Clock) {
         let reopen = async {
             let (mut kept, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
             loop {
@@ -323,7 +342,7 @@ impl StorageNode {
                     .slots()
                     .into_iter()
                     .filter(|slot| kept.insert(slot.id()));
-                tasks.extend(new.map(DiskSlot::keep));
+                tasks.extend(new.map(|slot| slot.keep(rounds)));
                 tokio::select! {
                     biased;
                     Some(()) = tasks.next() => {}

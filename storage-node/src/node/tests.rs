@@ -7,6 +7,7 @@ mod damage;
 mod faults;
 mod groups;
 mod hangs;
+mod index_mirror;
 mod lost_files;
 mod older_files;
 mod reads;

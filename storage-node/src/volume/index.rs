@@ -9,6 +9,7 @@
 //!  t incarnation chunk                  the newest tombstone, for as long as a `d` row needs it
 //!  p                                    the position of the scrub
 //!  q segment unit r incarnation shard   a record that the scrub has yet to verify in this pass
+//!  0xff                                 the stamp of the last commit, if the index has a mirror
 //! ```
 //!
 //! After a crash, the store may lack the batches that were committed after it was last persisted.
@@ -21,10 +22,11 @@ mod scrub;
 
 use std::ops::Bound;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use cairn_model::Incarnation;
 use cairn_store::{Batch, OrderedStore, StoreError, prefix_end};
-use cairn_world::{is_shortage, lock};
+use cairn_world::{Fault, is_shortage, lock};
 
 pub(crate) use edit::{Edit, Effect};
 pub(crate) use rows::{Entry, SegmentRow, StateRow, TombstoneRow};
@@ -60,12 +62,19 @@ pub trait IndexEngine: Send + Sync {
     /// If the store cannot be removed.
     fn discard(&self) -> Result<(), StoreError>;
 
-    /// Tests whether the place of the store takes writes. It may be on another disk than the segments.
-    ///
-    /// # Errors
-    /// An error of the file system.
-    fn check_writable(&self) -> std::io::Result<()> {
+    /// Tests whether the SSD of a mirror is mounted. An open store outlives its directory.
+    fn check_present(&self) -> Result<(), StoreError> {
         Ok(())
+    }
+
+    /// Does one step of the upkeep of a mirror. Returns the pause before the next step, or `None` without a mirror.
+    fn tend(&self, _now: Duration) -> Option<Duration> {
+        None
+    }
+
+    /// The fault of a mirror that is not in use. This does no I/O.
+    fn fault(&self) -> Option<Fault> {
+        None
     }
 }
 

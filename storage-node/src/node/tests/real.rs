@@ -257,8 +257,8 @@ async fn a_damaged_table_of_the_index_is_replaced_while_the_node_runs() {
     }
     let refused = node.read(old.read(disk)).await;
     assert!(matches!(refused, Err(ShardError::Failed(_))), "{refused:?}");
+    let clock = RealClock::new();
     let healed = async {
-        let clock = RealClock::new();
         while node.disks()[0].state != DiskState::Ready {
             assert!(clock.monotonic().as_secs() < 120, "{:?}", node.disks());
             clock.sleep(Duration::from_millis(10)).await;
@@ -266,7 +266,7 @@ async fn a_damaged_table_of_the_index_is_replaced_while_the_node_runs() {
     };
     tokio::select! {
         () = healed => {}
-        () = node.keep_disks() => panic!("the task has ended"),
+        () = node.keep_disks(&clock) => panic!("the task has ended"),
     }
     check(&node, disk, old).await;
     put(Arc::clone(&node), disk, new).await.unwrap();

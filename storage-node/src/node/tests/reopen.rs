@@ -119,7 +119,7 @@ fn assert_healed(rig: &Rig) {
 fn a_damaged_index_is_rebuilt_once_the_uploads_have_ended() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_disks());
+    let mut keep = pin!(rig.node.keep_disks(&clock));
     let upload = rig.begin(Name::new(9, LEN)).unwrap();
     damage_index(&rig);
     pass(&mut keep, &clock, 5);
@@ -134,7 +134,7 @@ fn a_damaged_index_is_rebuilt_once_the_uploads_have_ended() {
 fn a_disk_that_does_not_open_again_denies_no_shard_and_is_tried_again() {
     let clock = SimClock::new();
     let (rig, engine) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_disks());
+    let mut keep = pin!(rig.node.keep_disks(&clock));
     damage_index(&rig);
     let store = lock(&engine.0).take();
     pass(&mut keep, &clock, 1);
@@ -149,7 +149,7 @@ fn a_disk_that_does_not_open_again_denies_no_shard_and_is_tried_again() {
 fn a_failure_and_a_recovery_are_reported_at_once() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_disks());
+    let mut keep = pin!(rig.node.keep_disks(&clock));
     let is_report_due = || {
         rig.node
             .until_report_is_due(&clock)
@@ -197,7 +197,7 @@ fn a_refused_upload_is_reported_soon_with_the_room_that_is_left() {
 fn a_disk_that_fails_writes_is_reported_as_readable_until_reads_fail_too() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_disks());
+    let mut keep = pin!(rig.node.keep_disks(&clock));
     rig.sim.inject(Fault::new(FaultOn::Sync).lasting());
     rig.put(Name::new(4, LEN)).unwrap_err();
     pass(&mut keep, &clock, 1);
@@ -212,7 +212,7 @@ fn a_disk_that_fails_writes_is_reported_as_readable_until_reads_fail_too() {
 fn a_disk_that_cannot_be_written_keeps_serving_reads() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_disks());
+    let mut keep = pin!(rig.node.keep_disks(&clock));
     damage_index(&rig);
     rig.sim.inject(Fault::new(FaultOn::Sync).lasting());
     pass(&mut keep, &clock, 5);
@@ -227,7 +227,7 @@ fn a_disk_returns_when_its_errors_stop_and_serves_reads_until_then() {
     for on in [FaultOn::Write, FaultOn::Sync] {
         let clock = SimClock::new();
         let (rig, _) = filled(&clock);
-        let mut keep = pin!(rig.node.keep_disks());
+        let mut keep = pin!(rig.node.keep_disks(&clock));
         rig.sim.inject(Fault::new(on).lasting());
         rig.put(Name::new(4, LEN)).unwrap_err();
         pass(&mut keep, &clock, 600);
@@ -250,7 +250,7 @@ fn a_disk_returns_when_its_errors_stop_and_serves_reads_until_then() {
 fn a_record_whose_sync_has_failed_does_not_return_from_the_page_cache() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_disks());
+    let mut keep = pin!(rig.node.keep_disks(&clock));
     rig.sim.inject(Fault::new(FaultOn::Sync));
     rig.put(Name::new(9, LEN)).unwrap_err();
     pass(&mut keep, &clock, 1);
@@ -262,7 +262,7 @@ fn a_record_whose_sync_has_failed_does_not_return_from_the_page_cache() {
 fn a_dying_disk_returns_ever_more_rarely() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_disks());
+    let mut keep = pin!(rig.node.keep_disks(&clock));
     let mut returns = 0;
     for counter in 10..3_610 {
         if rig.node.disks()[0].state == DiskState::Ready {
@@ -279,7 +279,7 @@ fn a_dying_disk_returns_ever_more_rarely() {
 fn a_disk_that_is_added_later_takes_writes_and_is_opened_again_too() {
     let clock = SimClock::new();
     let (rig, _) = filled(&clock);
-    let mut keep = pin!(rig.node.keep_disks());
+    let mut keep = pin!(rig.node.keep_disks(&clock));
     let sim = SimDisk::new(2);
     let source = || DiskSource {
         disk: Arc::new(sim.clone()),
