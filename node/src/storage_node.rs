@@ -225,7 +225,7 @@ async fn open(
         budget,
         world,
     )?;
-    let mut services = LocalServices::new(storage, &fast, budget, world);
+    let mut services = LocalServices::new(storage, budget);
     if node_dir.profile.roles.has(Role::MetadataVoter) {
         open_replica(&mut services, directories, &fast, settings, node_dir, world).await?;
     } else {

@@ -36,7 +36,7 @@ fn run_in(site: &Site, objects: &mut Objects, place: &Path, when: &str) {
     objects.write(&server.client, &[100, 70_000]);
     assert_eq!(contents(place), [true; 2], "{when}");
     let mut others = site.directories.iter().take(1).filter(|dir| *dir != place);
-    assert!(others.all(|dir| contents(dir) == [false; 2]), "{when}");
+    assert!(others.all(|dir| contents(dir) == [false, true]), "{when}");
     server.kill_nine();
 }
 

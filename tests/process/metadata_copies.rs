@@ -39,12 +39,12 @@ fn a_missing_fast_disk_is_named_and_used_again_when_it_is_back() {
     objects.write(&server.client, &LENGTHS);
     wait_for_status(&server, "this --metadata-dir has no copy", true);
     let status = must_run(&mut server.admin(&["cluster"]));
-    assert!(status.contains("this --index-dir was missing"), "{status}");
+    assert!(status.contains("this --index-dir has no"), "{status}");
 
     rename(&aside, &fast);
     site.wait_for_output("this voter continues with the metadata");
     wait_for_status(&server, "--metadata-dir", false);
-    wait_for_status(&server, "this --index-dir is back", true);
+    wait_for_status(&server, "--index-dir", false);
     objects.write(&server.client, &LENGTHS);
     server.kill_nine();
     let copy = site.directories[0].join("metadata");

@@ -119,8 +119,8 @@ pub(crate) struct FastDirArgs {
     /// otherwise to the number of SSDs. The setting persists across restarts
     #[arg(long, value_name = "N", env = "CAIRN_METADATA_COPIES", value_parser = Setting(clap::value_parser!(u8).range(1..=3)))]
     metadata_copies: Option<u8>,
-    /// Directory on an SSD for the indexes of all data directories. Can be the same as --metadata-dir. The setting
-    /// persists across restarts; `off` moves the indexes back
+    /// Directory on an SSD for mirrors of the indexes of all data directories, which serve the lookups. Can be the same as
+    /// --metadata-dir. The setting persists across restarts; `off` removes the mirrors
     #[arg(long, value_name = "DIR", env = "CAIRN_INDEX_DIR", value_parser = setting::path())]
     index_dir: Option<PathBuf>,
 }

@@ -6,22 +6,19 @@
 //!   DIR/cairn-fast-dirs      the last choice of the operator, in every data directory
 //! ```
 //!
-//! A process goes on without a directory that is not mounted. If the other directories then have no current copy of the
-//! metadata, the opening of the metadata notices that.
+//! A process goes on without a directory that is not mounted or has failed. If the other directories then have no current
+//! copy of the metadata, the opening of the metadata notices that.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::Mutex;
 
 use cairn_host::{Fatal, files};
 use cairn_metadata::mirror;
 use cairn_metadata::raft::RaftSettings;
 use cairn_model::limits;
-use cairn_world::real::RealDisk;
-use cairn_world::{Disk, Fault, FaultKind, FaultSource, HealthBoard};
+use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 
 use crate::copy_rule::{CopyRule, FastDevices};
@@ -31,8 +28,6 @@ use crate::{dir_probe, file_permissions, index_pointer, metadata_files};
 
 const STARTS: &str = "cairn-starts";
 const NOTE: &str = "cairn-fast-dirs";
-/// How often a missing `--index-dir` is looked for.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 struct ChoiceNote {
@@ -101,6 +96,8 @@ pub(crate) struct FastMetadataDirs {
 /// The usable directories of `--index-dir`.
 #[derive(Clone, Debug)]
 pub(crate) struct FastDir {
+    /// The operator's choice, also if it is missing.
+    pub(crate) chosen: Option<PathBuf>,
     pub(crate) current: Option<PathBuf>,
     /// The directory of the last start, if the operator has chosen another.
     pub(crate) former: Option<PathBuf>,
@@ -117,10 +114,12 @@ impl FastDir {
 pub struct FastDirs {
     pub(crate) metadata: FastMetadataDirs,
     pub(crate) copy_rule: CopyRule,
+    /// Each `--metadata-dir` that is on the device of an earlier one.
+    pub(crate) on_repeated_device: Vec<PathBuf>,
     pub(crate) index: FastDir,
     note: ChoiceNote,
-    /// The mark of this process.
-    owner: String,
+    /// The directories of the last start.
+    used: Vec<PathBuf>,
     /// The directories that are new, or whose mark is lost.
     unmarked: Vec<PathBuf>,
 }
@@ -162,16 +161,14 @@ impl FastDirs {
     pub fn open(settings: &FastDirSettings, directories: &Directories) -> Result<Self, Fatal> {
         let mut found = Self::find(settings, directories)?;
         for dir in &found.unmarked {
-            let path = dir.join(OWNER);
-            new_store::check_mounted(dir)?;
-            files::create_dir(dir)?;
-            if owner_of(dir).is_none() {
-                files::keep_damaged(&path);
+            match mark(dir, directories) {
+                Err(error) if is_among(dir, &found.used) => {
+                    tracing::error!(%error, "going on without this --metadata-dir or --index-dir, with the data directories");
+                    found.metadata.current.retain(|other| other != dir);
+                    found.index.current.take_if(|other| *other == *dir);
+                }
+                marked => marked?,
             }
-            let written = files::replace(&path, owner(directories).as_bytes(), files::OPEN);
-            written.map_err(|error| Fatal::new(path.display(), error))?;
-            // The mark holds only for this disk, not for a later one.
-            let _ = std::fs::remove_file(dir.join(NEW_DISK));
         }
         if settings.metadata_copies.is_some() && found.note.metadata.is_none() {
             tracing::warn!("ignoring --metadata-copies, which needs --metadata-dir");
@@ -182,6 +179,9 @@ impl FastDirs {
                 "several --metadata-dir are on one device, so they would fail together. Data directories keep a copy of the metadata too, unless --metadata-copies says otherwise"
             );
             found.copy_rule = copy_rule(&found.note, FastDevices::Shared);
+            let (mut dirs, mut seen) = (found.metadata.current.clone(), BTreeSet::new());
+            dirs.retain(|dir| dir.metadata().is_ok_and(|stat| !seen.insert(stat.dev())));
+            found.on_repeated_device = dirs;
         }
         Ok(found)
     }
@@ -226,9 +226,14 @@ impl FastDirs {
         Ok(Self {
             metadata,
             copy_rule: copy_rule(&note, FastDevices::Independent),
-            index: FastDir { current, former },
+            on_repeated_device: Vec::new(),
+            index: FastDir {
+                chosen: note.index.clone(),
+                current,
+                former,
+            },
             note,
-            owner,
+            used,
             unmarked,
         })
     }
@@ -262,31 +267,6 @@ impl FastDirs {
             "{error}. First try to mount --metadata-dir {}, which may have the only copies",
             missing.join(" and ")
         ))
-    }
-
-    /// Names an `--index-dir` that this start goes without, for as long as the caller keeps the result.
-    pub fn watch_index(&self, health: &HealthBoard) -> Option<Arc<MissingIndexDir>> {
-        let chosen = self.note.index.clone();
-        let missing = Arc::new(MissingIndexDir {
-            dir: chosen.filter(|_| self.index.current.is_none())?,
-            is_back: AtomicBool::new(false),
-        });
-        let (watched, owner) = (Arc::downgrade(&missing), self.owner.clone());
-        let look = move || {
-            while let Some(missing) = watched.upgrade() {
-                let is_back = owner_of(&missing.dir).as_ref() == Some(&owner);
-                missing.is_back.store(is_back, Ordering::Relaxed);
-                drop(missing);
-                std::thread::sleep(LOOK_EVERY);
-            }
-        };
-        // The directory may hang, so it gets a thread of its own.
-        let thread = std::thread::Builder::new().name("cairn-probe".to_owned());
-        if let Err(error) = thread.spawn(look) {
-            tracing::warn!(%error, "the status will not show when --index-dir is back");
-        }
-        health.watch(&missing);
-        Some(missing)
     }
 
     /// Records the choice for later starts. This comes after the moves, so that an interrupted one is repeated.
@@ -326,37 +306,38 @@ impl FastDirs {
     }
 }
 
-/// An `--index-dir` that was missing at the start. The indexes move only at a start.
-#[derive(Debug)]
-pub struct MissingIndexDir {
-    dir: PathBuf,
-    is_back: AtomicBool,
-}
-
-impl FaultSource for MissingIndexDir {
-    fn faults(&self) -> Vec<Fault> {
-        let (state, remedy) = if self.is_back.load(Ordering::Relaxed) {
-            let remedy = "Restart when it is convenient, which moves the indexes back";
-            ("is back, but was missing at the start", remedy.to_owned())
-        } else {
-            let remedy = format!("Mount the disk and restart. {}", new_disk_advice(&self.dir));
-            ("was missing at the start", remedy)
-        };
-        vec![Fault {
-            kind: FaultKind::ShardDisk,
-            part: self.dir.display().to_string(),
-            problem: format!(
-                "this --index-dir {state}, so the shard indexes are in the data directories, which may be slower. No data is lost"
-            ),
-            remedy,
-        }]
+/// Marks a directory for the process with these data directories.
+fn mark(dir: &Path, directories: &Directories) -> Result<(), Fatal> {
+    let path = dir.join(OWNER);
+    new_store::check_mounted(dir)?;
+    files::create_dir(dir)?;
+    if owner_of(dir).is_none() {
+        files::keep_damaged(&path);
     }
+    let written = files::replace(&path, owner(directories).as_bytes(), files::OPEN);
+    written.map_err(|error| Fatal::new(path.display(), error))?;
+    // The mark holds only for this disk, not for a later one.
+    let _ = files::remove(&dir.join(NEW_DISK));
+    Ok(())
 }
 
-/// What makes a start accept an empty directory in the place of one that it has used.
+/// Whether a running process may use a directory. Marks an empty directory that the operator has declared a new disk.
+pub(crate) fn claim(dir: &Path, directories: &Directories) -> bool {
+    static MARKING: Mutex<()> = Mutex::new(());
+    if dir.join(NEW_DISK).exists() {
+        let _alone = lock(&MARKING);
+        if owner_of(dir).is_none() && matches!(new_store::occupied(dir), Ok(None)) {
+            // The status names the directory for as long as this fails.
+            let _ = mark(dir, directories);
+        }
+    }
+    is_marked_for(dir, directories)
+}
+
+/// What makes a process accept an empty directory in the place of one that it has used.
 pub(crate) fn new_disk_advice(dir: &Path) -> String {
     let mark = files::pasteable(&dir.join(NEW_DISK));
-    format!("If the disk is a new one, run `touch {mark}` and restart")
+    format!("If the disk is a new one, run `touch {mark}`")
 }
 
 /// Whether a directory has the mark of the process with these data directories.
@@ -441,9 +422,7 @@ fn check_age(dir: &Path, starts: u64) -> Result<(), Fatal> {
 /// Whether the metadata in a data directory was mirrored from `fast` until the end. A copy of the data directory from before
 /// the first use of `fast` has no note either, but its metadata was not.
 fn are_in_step(fast: &Path, data: &Path) -> bool {
-    let open = |dir: &Path| {
-        Some(Arc::new(RealDisk::open(dir.join(layout::METADATA)).ok()?) as Arc<dyn Disk>)
-    };
+    let open = |dir: &Path| dir_probe::open_disk(&dir.join(layout::METADATA)).ok();
     let folders = metadata_files::folders(&RaftSettings::new([0; 16], 0));
     open(fast)
         .zip(open(data))
@@ -561,7 +540,7 @@ pub struct FastDirSettings {
     pub metadata: FastDirChoice<Vec<PathBuf>>,
     /// The number of directories with a copy. `None` keeps the last choice.
     pub metadata_copies: Option<usize>,
-    /// The directory with the indexes of all data directories.
+    /// The directory with mirrors of the indexes of all data directories.
     pub index: FastDirChoice,
 }
 

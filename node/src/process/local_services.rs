@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cairn_dirs::budget::ProcessBudget;
 use cairn_dirs::data_dirs::MetadataDirs;
-use cairn_dirs::fast_dirs::{FastDirs, MissingIndexDir};
+use cairn_dirs::fast_dirs::FastDirs;
 use cairn_dirs::identity::Directories;
 use cairn_dirs::key_location::{self, KeySource};
 use cairn_dirs::master_key;
@@ -25,7 +25,6 @@ pub(crate) struct LocalServices {
     pub(crate) storage: Arc<StorageNode>,
     pub(crate) metadata: Option<Arc<Metadata>>,
     pub(crate) keeper: Option<Arc<MetadataKeeper>>,
-    _missing_index: Option<Arc<MissingIndexDir>>,
     /// The calls of the replica. They fail until the process is connected.
     pub(crate) raft: RaftClient,
     pub(crate) budget: ProcessBudget,
@@ -46,17 +45,11 @@ pub(crate) struct OpenReplica<'a> {
 
 impl LocalServices {
     /// The services of a process without a replica.
-    pub(crate) fn new(
-        storage: Arc<StorageNode>,
-        fast: &FastDirs,
-        budget: ProcessBudget,
-        world: &World,
-    ) -> Self {
+    pub(crate) fn new(storage: Arc<StorageNode>, budget: ProcessBudget) -> Self {
         Self {
             storage,
             metadata: None,
             keeper: None,
-            _missing_index: fast.watch_index(&world.health),
             raft: RaftClient::default(),
             budget,
         }

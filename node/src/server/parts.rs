@@ -41,7 +41,7 @@ const MEMBERS_WITHIN: Duration = Duration::from_secs(10);
 pub(super) struct Parts {
     pub(super) metadata: Arc<Metadata>,
     pub(super) dirs: MetadataDirs,
-    keeper: Arc<MetadataKeeper>,
+    pub(super) keeper: Arc<MetadataKeeper>,
     node: Arc<StorageNode>,
     clock: Arc<dyn Clock>,
 }
@@ -61,22 +61,26 @@ pub(super) async fn open(
         check_for_rollback(directories, &fast)?;
     }
     let (keep_free, scrub_period) = (server.keep_free, server.scrub_period);
-    let open_disks =
-        || data_dirs::storage_node(directories, &fast, keep_free, scrub_period, budget, world);
-    let mut services = LocalServices::new(open_disks()?, &fast, budget, world);
-    let responding = directories.responding();
-    if member.is_none() && responding != *directories {
-        // The directory that hangs may have had the only current copy of the metadata.
-        check_for_rollback(&responding, &fast)?;
-    }
-    let directories = &responding;
+    let open_disks = || {
+        let dirs = directories.responding();
+        data_dirs::storage_node(&dirs, &fast, keep_free, scrub_period, budget, world)
+    };
+    let mut services = LocalServices::new(open_disks()?, budget);
+    let (opened, directories) = (directories, &directories.responding());
     if member.is_some_and(|member| !member.profile.roles.has(Role::MetadataVoter)) {
         restore::put_copies_aside(&fast.with_metadata(&directories.paths));
         fast.remember(directories);
         return Ok((services, None));
     }
-    let (voter, host, dirs) =
-        open_replica(directories, &fast, server, member, &services, world).await?;
+    let open_responding = async || {
+        let responding = directories.responding();
+        if member.is_none() && responding != *opened {
+            // The directory that hangs may have had the only current copy of the metadata.
+            check_for_rollback(&responding, &fast)?;
+        }
+        open_replica(&responding, &fast, server, member, &services, world).await
+    };
+    let (voter, host, dirs) = dir_probe::repeat_without_hung(open_responding).await?;
     dir_probe::recheck(&directories.paths);
     fast.remember(directories);
     if data_dirs::restore_identities(&directories.responding(), &host) {

@@ -23,8 +23,7 @@ use cairn_wire::metadata::DiskKind;
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk as _, Space, is_shortage};
 
-use super::index_dirs::{self, SegmentIndex};
-use super::{made, settings_for};
+use super::{index_dirs, made, settings_for};
 use crate::budget::ProcessBudget;
 use crate::dir_probe::{self, HUNG};
 use crate::fast_dirs::{FastDir, FastDirs};
@@ -264,12 +263,13 @@ impl ShardDirs {
             .ok_or_else(|| Fatal::new(dir.display(), "the process is stopping"))?;
         let source = DiskSource {
             disk: Arc::new(disk),
-            index: Box::new(SegmentIndex::new(
+            index: index_dirs::engine(
                 dir,
                 &self.index,
+                &self.directories,
                 self.index_settings,
                 &self.world,
-            )),
+            ),
         };
         let added = node.add_disk(position, source);
         added

@@ -128,7 +128,7 @@ impl Opener {
             return Err(failed(&"an earlier operation has not completed"));
         }
         let is_ours = match self.kind {
-            PlaceKind::Fast => fast_dirs::is_marked_for(&self.dir, &self.owner),
+            PlaceKind::Fast => fast_dirs::claim(&self.dir, &self.owner),
             PlaceKind::Data => {
                 identity::find(&self.dir).map_err(|error| failed(&error))?
                     == Some(self.owner.identity())
