@@ -248,9 +248,23 @@ class Scenario:
             return "failed"
         return "succeeded"
 
-    def crowd(self, title, kinds, idle_connections=0):
+    def open_idle_connections(self):
+        """Half of the connections have had a request, and the others never send a byte."""
+        client, idle = Client(self.options.address, PROBE_TIMEOUT), []
+        host, port = self.options.address.rsplit(":", 1)
+
+        def request(client):
+            client.send("GET", "/objects", {"location": ""}, keep=idle)
+
+        for _ in range(self.options.clients // 2):
+            if self.attempt("before idling", request, client) == "failed":
+                break
+            idle.append(socket.create_connection((host, int(port)), PROBE_TIMEOUT))
+        return idle
+
+    def crowd(self, title, kinds):
         """Runs the clients for the given time, and until each probe has then been answered once more."""
-        options, outcomes, idle = self.options, Counter(), []
+        options, outcomes = self.options, Counter()
         is_over, is_last_probe = threading.Event(), threading.Event()
         client, prober = Client(options.address), Client(options.address, PROBE_TIMEOUT)
         waits = dict.fromkeys(PROBES, 0.0)
@@ -270,12 +284,6 @@ class Scenario:
                 if is_last_probe.wait(0.1):
                     return
 
-        # Half of the idle connections have had a request, and the others never send a byte.
-        for _ in range(idle_connections // 2):
-            if self.attempt("before idling", lambda one: one.send("HEAD", "/objects", keep=idle), prober) == "failed":
-                break
-            host, port = options.address.rsplit(":", 1)
-            idle.append(socket.create_connection((host, int(port)), PROBE_TIMEOUT))
         workers = start(work, itertools.islice(itertools.cycle(kinds.items()), options.clients))
         probes = start(probe, PROBES.items())
         time.sleep(options.seconds)
@@ -285,14 +293,12 @@ class Scenario:
         if not options.drain:
             client.cancel()
         join(workers)
-        for connection in idle:
-            connection.close()
         print(f"{title}: {dict(outcomes)}, longest waits {waits}, peak {self.peak_mib} MiB", flush=True)
 
-    def succeed_alone(self, name, request):
+    def succeed_alone(self, name, request, timeout=REQUEST_TIMEOUT):
         """The server may still be busy with cancelled requests at first."""
-        deadline = time.monotonic() + REQUEST_TIMEOUT
-        while self.attempt(name, request, Client(self.options.address)) == "refused":
+        deadline = time.monotonic() + timeout
+        while self.attempt(name, request, Client(self.options.address, timeout)) == "refused":
             if time.monotonic() > deadline:
                 self.faults[f"{name}: still refused without load"] += 1
                 return
@@ -306,7 +312,12 @@ class Scenario:
         if self.options.each_kind:
             for name, request in everything.items():
                 self.crowd(name, {name: request})
-        self.crowd("all kinds beside idle connections", everything, self.options.clients)
+        idle = self.open_idle_connections()
+        # Busy clients are a reason for 503, but idle connections are not.
+        self.succeed_alone("new client beside idle connections", PROBES["new client"], PROBE_TIMEOUT)
+        self.crowd("all kinds beside idle connections", everything)
+        for connection in idle:
+            connection.close()
         join(start(self.succeed_alone, everything.items()))
         if self.peak_mib > self.options.memory_mib:
             self.faults[f"the memory has reached {self.peak_mib} MiB"] += 1
