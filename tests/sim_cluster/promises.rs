@@ -233,7 +233,14 @@ impl Trial<'_> {
     async fn heal(&mut self) -> Result<(), String> {
         let ids: Vec<u64> = self.cluster.machines.keys().copied().collect();
         for id in ids {
-            disks_of(self.cluster.machines.get(&id).unwrap()).for_each(SimDisk::clear_faults);
+            let machine = self.cluster.machines.get(&id).unwrap();
+            disks_of(machine).for_each(SimDisk::clear_faults);
+            if let Some(ssd) = &machine.ssd {
+                ssd.repair();
+            }
+            if let Some(voter) = &machine.voter {
+                voter.disk.clear_faults();
+            }
             self.cluster.crash(id, End::Kill);
             self.cluster.start(id).await?;
         }

@@ -79,6 +79,11 @@ impl SentObjects {
         wrong
     }
 
+    /// Stops reading the objects that were sent so far. The next objects overwrite them.
+    pub(crate) fn forget(&mut self) {
+        self.objects.clear();
+    }
+
     /// Reads the objects, and deletes the bucket.
     pub(crate) async fn read_and_delete(self) -> Result<Vec<String>, String> {
         let wrong = self.read().await;

@@ -7,7 +7,11 @@
 //! ```
 //!
 //! [`subsets`] also compares sets of faults with their subsets.
+//!
+//! A machine with several data disks also has an SSD for its indexes and its metadata, which counts as one more disk that
+//! can fail. The simulated voter has no other copy of its metadata, so it stops with the SSD, and the data disks must go on.
 
+mod links;
 mod subsets;
 
 use std::sync::Arc;
@@ -51,7 +55,7 @@ const JUST_NOTICED: Duration = Duration::from_secs(3);
 pub(crate) enum Coverage {
     /// A few cases, which the seed chooses.
     Sample,
-    /// More earlier faults, and every subset of the disks of every machine.
+    /// More earlier faults, and every subset of the devices of every machine.
     Exhaustive,
 }
 
@@ -81,6 +85,7 @@ pub(crate) fn shape(seed: u64) -> ClusterShape {
         voters,
         zones,
         disks,
+        has_ssds: disks > 1,
         coding,
         domain,
     }
@@ -93,11 +98,13 @@ enum Part {
     Machines(Vec<u64>),
     /// A machine, and the position of the disk in it.
     Disk(u64, usize),
+    /// The SSD of a machine.
+    Ssd(u64),
 }
 
 impl Part {
     fn is_in_machine(&self, machine: u64) -> bool {
-        matches!(self, Self::Disk(id, _) if *id == machine)
+        matches!(self, Self::Disk(id, _) | Self::Ssd(id) if *id == machine)
     }
 }
 
@@ -128,13 +135,15 @@ pub(crate) async fn phase(
         objects: SentObjects::begin(transport, super::BUCKET).await?,
     };
     let all = async {
+        trial.break_a_link_before_a_stop().await?;
+        trial.fail_subsets(coverage).await?;
         for _ in 0..3 {
             if !trial.write_each_kind().await {
                 return Err("an upload fails without any fault".to_owned());
             }
         }
-        trial.fail_subsets(coverage).await?;
         trial.fail_as_promised(&[]).await?;
+        trial.fail_an_ssd().await?;
         for _ in 0..coverage.earlier_faults() {
             let failed = trial.cause_earlier_fault().await?;
             trial.fail_as_promised(&failed).await?;
@@ -143,7 +152,7 @@ pub(crate) async fn phase(
         let disk = trial.draw(&mut trial.disks());
         trial.stop_as_allowed(disk).await?;
         if shape.domain == "disk" {
-            // The metadata of a simulated voter is on none of its data disks, so the status has to promise too little.
+            // The search for the worst choice among so many devices would take too long.
             return Ok(());
         }
         trial.exceed_the_promise().await
@@ -174,6 +183,14 @@ impl Trial<'_> {
         (1..=shape.machines).flat_map(of_machine).collect()
     }
 
+    /// The data disks and the SSDs.
+    fn devices(&self) -> Vec<Part> {
+        let machines = self.cluster.machines.values();
+        let with_ssd = machines.filter(|machine| machine.ssd.is_some());
+        let ssds = with_ssd.map(|machine| Part::Ssd(machine.id));
+        ssds.chain(self.disks()).collect()
+    }
+
     /// The failure domains, beginning with those of the voters.
     fn parts(&self) -> Vec<Part> {
         let shape = self.cluster.shape;
@@ -183,7 +200,7 @@ impl Trial<'_> {
             Part::Machines(machines().filter(is_near).collect())
         };
         match shape.domain {
-            "disk" => self.disks(),
+            "disk" => self.devices(),
             "zone" => (1..=shape.zones).map(zone_of).collect(),
             _ => machines().map(|id| Part::Machines(vec![id])).collect(),
         }
@@ -203,18 +220,37 @@ impl Trial<'_> {
                     disk.inject(Fault::new(on).lasting());
                 }
             }
+            Part::Ssd(id) => {
+                let machine = self.cluster.machines.get(id).unwrap();
+                machine.ssd.as_ref().unwrap().fail();
+                if let Some(voter) = &machine.voter {
+                    voter.disk.inject(Fault::new(FaultOn::Write).lasting());
+                }
+            }
         }
     }
 
     /// Fails a part, and uses its disks. The status cannot know of a failure that no operation has met.
     async fn fail_noticeably(&mut self, part: &Part) {
         self.fail(part);
-        if let Part::Disk(id, _) = part {
-            let node = self.cluster.nodes.get(id).unwrap();
-            for disk in &node.disks {
-                let _ = node.storage.probe(*disk).await;
+        match part {
+            Part::Disk(id, _) => {
+                let node = self.cluster.nodes.get(id).unwrap();
+                for disk in &node.disks {
+                    let _ = node.storage.probe(*disk).await;
+                }
             }
+            Part::Ssd(_) => {
+                // Every voter writes this command to its journal. Without a quorum, the command never ends.
+                let _ = tokio::time::timeout(NOTICED, self.hold_repair()).await;
+            }
+            Part::Machines(_) => {}
         }
+    }
+
+    /// Keeps the shards of missing disks from moving to other disks, until the store is healed.
+    async fn hold_repair(&self) -> Result<(), String> {
+        self.cluster.set_repair(REPAIR_RATE_MIN, u64::MAX).await
     }
 
     async fn write_each_kind(&mut self) -> bool {
@@ -259,6 +295,8 @@ impl Trial<'_> {
         } else {
             self.parts()
         };
+        // Only the keeper of real directories reports that a running voter has lost its last copy.
+        parts.retain(|part| !matches!(part, Part::Ssd(_)));
         let part = self.draw(&mut parts).unwrap();
         self.fail_noticeably(&part).await;
         tokio::time::sleep(JUST_NOTICED).await;
@@ -275,7 +313,7 @@ impl Trial<'_> {
                 self.until_nothing_is_missing().await;
                 Ok(Vec::new())
             }
-            Part::Machines(_) | Part::Disk(..) => Ok(vec![part]),
+            Part::Machines(_) | Part::Disk(..) | Part::Ssd(_) => Ok(vec![part]),
         }
     }
 
@@ -294,6 +332,17 @@ impl Trial<'_> {
             .check_without(&chosen, claim.uploads >= Some(count))
             .await;
         outcome.map_err(|error| format!("{claim:?} without {failed:?}, but {error}"))
+    }
+
+    /// The failure of an SSD is one disk failure, so every promise of one failure includes it.
+    async fn fail_an_ssd(&mut self) -> Result<(), String> {
+        let claim = self.claim(|claim| !claim.is_degraded).await?;
+        if !self.cluster.shape.has_ssds || claim.reads == 0 {
+            return Ok(());
+        }
+        let ssd = Part::Ssd(self.cluster.leader().ok_or("there is no leader")?);
+        let outcome = self.check_without(&[ssd], claim.uploads > Some(0)).await;
+        outcome.map_err(|error| format!("{claim:?}, but {error}"))
     }
 
     /// Stops the first machine that `ok-to-stop` allows, just after a disk has died unnoticed.
@@ -323,7 +372,11 @@ impl Trial<'_> {
     /// Fails the parts, uses the store, and heals it.
     async fn check_without(&mut self, parts: &[Part], must_write: bool) -> Result<(), String> {
         for part in parts {
-            self.fail(part);
+            match part {
+                // Otherwise the election after the failure of a leader's SSD would begin with the first request.
+                Part::Ssd(_) => self.fail_noticeably(part).await,
+                Part::Machines(_) | Part::Disk(..) => self.fail(part),
+            }
         }
         tokio::time::sleep(NOTICED).await;
         if let Some(wrong) = self.objects.read().await.first() {

@@ -4,12 +4,10 @@
 //!   a fault elsewhere, or none ── one disk of a machine fails ── the next disk ── ... ── the machine is off ── its zone is off
 //! ```
 //!
-//! A machine that is off includes all its disks, so each step of such a *sequence* includes the steps before it. The store
-//! is used after each step, and nothing may begin to work again.
+//! A machine that is off includes all its disks and its SSD, so each step of such a *sequence* includes the steps before it.
+//! The store is used after each step, and nothing may begin to work again.
 
 use std::collections::BTreeSet;
-
-use cairn_model::limits::REPAIR_RATE_MIN;
 
 use super::{Coverage, NOTICED, Part, Trial, choices};
 use crate::clients::new_bytes;
@@ -53,10 +51,9 @@ impl Trial<'_> {
     pub(super) async fn fail_subsets(&mut self, coverage: Coverage) -> Result<(), String> {
         let mut machines = self.running();
         while let Some(id) = self.draw(&mut machines) {
-            let (own, mut elsewhere): (Vec<Part>, Vec<Part>) = self
-                .disks()
-                .into_iter()
-                .partition(|disk| disk.is_in_machine(id));
+            let (mut own, mut elsewhere) = (self.devices(), self.disks());
+            own.retain(|device| device.is_in_machine(id));
+            elsewhere.retain(|disk| !disk.is_in_machine(id));
             let mut orders = orders_with_all_subsets(&own);
             let drawn = self.draw(&mut orders.clone()).unwrap();
             if coverage == Coverage::Sample {
@@ -83,7 +80,7 @@ impl Trial<'_> {
     ) -> Result<(), String> {
         let claim = self.claim(|claim| !claim.is_degraded).await?;
         // A repair within the sequence would restore service.
-        self.cluster.set_repair(REPAIR_RATE_MIN, 0).await?;
+        self.hold_repair().await?;
         let mut steps = devices;
         steps.push(Part::Machines(vec![machine]));
         let domain = self.parts().into_iter().find(
@@ -92,18 +89,19 @@ impl Trial<'_> {
         steps.extend(domain);
 
         let is_one_failure = other_fault.is_none() && self.cluster.shape.domain != "disk";
+        let mut earlier = self.working_operations().await;
+        if earlier.len() <= UPLOADS.len() {
+            return Err(format!("only {earlier:?} work without any fault"));
+        }
         let mut failed = Vec::from_iter(other_fault);
         for part in &failed {
             self.fail_noticeably(part).await;
         }
-        let mut earlier: Option<BTreeSet<Operation>> = None;
         for step in steps {
             self.fail_noticeably(&step).await;
             tokio::time::sleep(NOTICED).await;
             let working = self.working_operations().await;
-            if let Some(earlier) = &earlier
-                && let Some(operation) = working.difference(earlier).next()
-            {
+            if let Some(operation) = working.difference(&earlier).next() {
                 return Err(format!(
                     "{operation:?} fails after the failure of {failed:?}, but works once {step:?} has failed too"
                 ));
@@ -119,11 +117,17 @@ impl Trial<'_> {
                     "{claim:?}, but only {working:?} work after the failure of {failed:?}"
                 ));
             }
-            earlier = Some(working);
+            earlier = working;
         }
         let truth = self.cluster.network.truth();
         truth.count("subsets of faults compared", failed.len());
-        self.heal().await
+        self.heal().await?;
+        if let Some(wrong) = self.objects.read().await.first() {
+            return Err(format!("{wrong} after the return of {failed:?}"));
+        }
+        // Otherwise each sequence would take longer than the one before.
+        self.objects.forget();
+        Ok(())
     }
 
     async fn working_operations(&mut self) -> BTreeSet<Operation> {
