@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cairn_data::response_memory;
 use cairn_identity::Origin;
 use cairn_requests::HttpConditions;
 use cairn_requests::body::{Incoming, ObjectBody};
@@ -157,12 +158,15 @@ impl Call {
             .shares
             .documents
             .reserve(self.origin.user.domain);
+        let mut length = 0;
         while let Some(frame) = body.frame().await? {
             document.push(&frame)?;
             if !document.is_ignored() {
                 room.take(frame.len())?;
+                length += frame.len();
             }
         }
+        response_memory::reserve(response_memory::COPIES * length).await?;
         Ok((document, room))
     }
 }

@@ -17,6 +17,7 @@ mod framing;
 mod http1_body;
 mod http2;
 mod overflow;
+mod places;
 mod protocol;
 mod proxies;
 mod request;
@@ -32,14 +33,18 @@ use std::sync::atomic::Ordering;
 
 use cairn_admin::{Console, ResetStep, StoreReset};
 use cairn_boxed::boxed;
-use futures_util::StreamExt as _;
+use cairn_data::response_memory::ResponsePool;
+use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 
 use self::buffers::BufferSizes;
+use self::connection::Exchange;
 use self::overflow::Overflow;
+use self::places::{Admission, Places};
 use self::spelling::Spelling;
 use crate::gateway::Gateway;
 use crate::tls::Tls;
@@ -57,6 +62,10 @@ struct Port {
     streams: Arc<Semaphore>,
     /// Limits the number of connections with large buffers.
     large_buffers: Arc<Semaphore>,
+    /// Limits the memory of responses on all connections.
+    responses: Arc<ResponsePool>,
+    /// What the connection may do, once one was accepted.
+    admission: Admission,
     /// The buffers of the connection, once one was accepted.
     buffers: BufferSizes,
     /// The web console, on its own port.
@@ -117,6 +126,11 @@ impl Gateway {
             connections: Arc::new(Semaphore::new(limits.clients)),
             streams: Arc::new(Semaphore::new(limits.streams)),
             large_buffers: Arc::new(Semaphore::new(limits.large_buffers)),
+            responses: ResponsePool::new(
+                self.inner.settings.memory.responses,
+                Arc::clone(&self.inner.clock),
+            ),
+            admission: Admission::Regular,
             buffers: BufferSizes::LARGE,
             console: None,
             spelling: Arc::new(Spelling::learn().await.map_err(io::Error::other)?),
@@ -233,11 +247,20 @@ impl Port {
             tracing::debug!(%error, "failed to lengthen the queue of a port");
         }
         let mut overflow = Overflow::new(listener);
+        let spare = match self.console {
+            Some(_) => 0,
+            None => (inner.settings.connections.clients / 4).min(tuning::SPARE_CONNECTIONS_MAX),
+        };
+        let mut places = Places::new(inner.clock.as_ref(), &self.connections, spare);
         loop {
-            let Ok(place) = Arc::clone(&self.connections).acquire_owned().await else {
-                return;
+            let accepted = if let Some(queued) = listener.accept().now_or_never() {
+                queued
+            } else {
+                let accepted = listener.accept().await;
+                places.note_empty_queue();
+                accepted
             };
-            let (stream, peer) = match listener.accept().await {
+            let (stream, peer) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     // The process has no free file descriptors, or the client has already
@@ -249,6 +272,17 @@ impl Port {
                 }
             };
             overflow.note_accepted();
+            let (place, admission) = places.admit().await;
+            let exchange = Arc::new(Exchange::new(Arc::clone(&inner.clock)));
+            let expiry = match admission {
+                Admission::Regular => {
+                    places.watch(&exchange);
+                    None
+                }
+                Admission::HealthChecksOnly => {
+                    Some(inner.clock.sleep(tuning::SPARE_CONNECTION_TIME))
+                }
+            };
             let open = inner.metrics.connections.hold();
             let large = Arc::clone(&self.large_buffers).try_acquire_owned().ok();
             let buffers = if large.is_some() {
@@ -259,10 +293,11 @@ impl Port {
             let port = Self {
                 // A socket for both families shows IPv4 addresses in the form of IPv6.
                 peer: Some(peer.ip().to_canonical()),
+                admission,
                 buffers,
                 ..self.clone()
             };
-            let connection = port.connection(stream, stopping.clone());
+            let connection = port.connection(stream, Exchange::clone(&exchange), stopping.clone());
             let mut ending = self.ending.clone();
             tokio::spawn(async move {
                 tokio::select! {
@@ -271,6 +306,8 @@ impl Port {
                         tracing::debug!(%error, "a connection ended with an error");
                     },
                     Some(()) = raised(&mut ending) => {}
+                    () = exchange.displaced() => {}
+                    Some(()) = OptionFuture::from(expiry) => {}
                 }
                 drop((place, open, large));
             });
@@ -280,6 +317,7 @@ impl Port {
     async fn connection(
         self,
         stream: TcpStream,
+        exchange: Exchange,
         stopping: watch::Receiver<bool>,
     ) -> Result<(), protocol::Ended> {
         if let Err(error) = stream.set_nodelay(true) {
@@ -289,8 +327,8 @@ impl Port {
             tracing::debug!(%error, "failed to set TCP_NOTSENT_LOWAT");
         }
         match self.tls.clone() {
-            None => self.plain(stream, stopping).await,
-            Some(tls) => self.secure(&tls, stream, stopping).await,
+            None => self.plain(stream, exchange, stopping).await,
+            Some(tls) => self.secure(&tls, stream, exchange, stopping).await,
         }
     }
 }

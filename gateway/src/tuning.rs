@@ -55,6 +55,18 @@ pub(crate) const ACCEPT_QUEUE: i32 = 4_096;
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long new connections wait for a free file descriptor before they are closed.
 pub(crate) const ACCEPT_PATIENCE: Duration = Duration::from_secs(2);
+/// How long new connections wait while all places are busy. Afterwards their requests are refused, except health checks.
+pub(crate) const PLACE_PATIENCE: Duration = Duration::from_secs(1);
+/// The most connections beyond the limit, on which health checks and refusals are sent.
+pub(crate) const SPARE_CONNECTIONS_MAX: usize = 32;
+/// How long such a connection may last. It exceeds [`READY_PATIENCE`].
+pub(crate) const SPARE_CONNECTION_TIME: Duration = Duration::from_secs(5);
+/// The time between two searches for idle connections while a new connection waits.
+pub(crate) const IDLE_SEARCH_EVERY: Duration = Duration::from_millis(50);
+/// The idle time after which a connection can be closed for a new one. A busy client sends its next request sooner.
+pub(crate) const CLOSABLE_AFTER: Duration = Duration::from_millis(250);
+/// The same before the first request. Clients do not repeat a request that fails on a new connection.
+pub(crate) const UNUSED_CLOSABLE_AFTER: Duration = Duration::from_secs(3);
 
 /// The flow-control window of an HTTP/2 stream: the bytes that a client can send before the server has read them. hyper
 /// holds up to this number of bytes for each upload.

@@ -31,6 +31,7 @@ use bytes::{Buf as _, BytesMut};
 use cairn_model::limits;
 use cairn_world::{Clock, lock};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::sync::Notify;
 
 use super::framing::{Framing, FramingError};
 use crate::tuning;
@@ -106,6 +107,10 @@ struct State {
     /// Until this time the reader need not be woken for an idle connection: the socket wakes it when data arrives, and its
     /// timer wakes it no later than the idle timeout.
     wakes_itself_until: Duration,
+    /// The idle time after which the connection can be closed for a new one.
+    closable_after: Duration,
+    /// Whether closing the socket could lose the end of a response.
+    is_delivering: bool,
 }
 
 impl State {
@@ -135,6 +140,7 @@ struct Reading {
 pub(super) struct Exchange {
     state: Arc<Mutex<State>>,
     clock: Arc<dyn Clock>,
+    asked_to_close: Arc<Notify>,
 }
 
 impl Exchange {
@@ -146,10 +152,13 @@ impl Exchange {
             open: 0,
             reader: None,
             wakes_itself_until: Duration::ZERO,
+            closable_after: tuning::UNUSED_CLOSABLE_AFTER,
+            is_delivering: false,
         };
         Self {
             state: Arc::new(Mutex::new(state)),
             clock,
+            asked_to_close: Arc::default(),
         }
     }
 
@@ -193,6 +202,7 @@ impl Exchange {
         let mut state = self.state();
         state.phase = Phase::Busy;
         state.open += 1;
+        state.closable_after = tuning::CLOSABLE_AFTER;
         match &mut state.protocol {
             Protocol::Http1(framing) => framing.begin(),
             _ => None,
@@ -245,10 +255,33 @@ impl Exchange {
     /// of a response, the idle time begins.
     fn taken(&self) {
         let mut state = self.state();
+        state.is_delivering = false;
         if state.phase == Phase::Idle {
             state.since = self.clock.monotonic();
             if let Some(reader) = state.reader.take() {
                 reader.wake();
+            }
+        }
+    }
+
+    /// Returns the start of the idle time, if the connection can be closed for a new one.
+    pub(super) fn closable_since(&self, now: Duration) -> Option<Duration> {
+        let state = self.state();
+        let is_idle = state.phase == Phase::Idle && !state.is_delivering;
+        (is_idle && now >= state.since + state.closable_after).then_some(state.since)
+    }
+
+    pub(super) fn ask_to_close(&self) {
+        self.asked_to_close.notify_one();
+    }
+
+    /// Completes when the connection has been asked to close and is still idle. The caller polls the connection first, so a
+    /// request that has just arrived is served.
+    pub(super) async fn displaced(&self) {
+        loop {
+            self.asked_to_close.notified().await;
+            if self.closable_since(self.clock.monotonic()).is_some() {
+                return;
             }
         }
     }
@@ -367,6 +400,7 @@ impl<S> Connection<S> {
             }
             return outcome;
         }
+        self.exchange.state().is_delivering = true;
         let clock = &self.exchange.clock;
         let sleep = self
             .writing
@@ -429,6 +463,7 @@ impl<S: AsyncRead + Unpin> Connection<S> {
     /// Performs a lingering close: discards data until the client closes the connection, stops
     /// sending, or exceeds the time limit.
     fn poll_linger(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        self.exchange.state().is_delivering = true;
         let clock = &self.exchange.clock;
         let lingering = self.lingering.get_or_insert_with(|| LingeringClose {
             sleep: clock.sleep(tuning::LINGER_TIMEOUT),

@@ -60,8 +60,13 @@ async fn unless_stopping<T>(stopping: &mut Stopping, work: impl Future<Output = 
 
 impl Port {
     /// Serves a socket of the plain port.
-    pub(super) async fn plain(self, stream: TcpStream, stopping: Stopping) -> Result<(), Ended> {
-        self.speak(stream, request::Port::Plain, None, stopping)
+    pub(super) async fn plain(
+        self,
+        stream: TcpStream,
+        exchange: Exchange,
+        stopping: Stopping,
+    ) -> Result<(), Ended> {
+        self.speak(stream, exchange, request::Port::Plain, None, stopping)
             .await
     }
 
@@ -70,6 +75,7 @@ impl Port {
         self,
         tls: &crate::tls::Tls,
         stream: TcpStream,
+        exchange: Exchange,
         mut stopping: Stopping,
     ) -> Result<(), Ended> {
         let first = unless_stopping(&mut stopping, self.first_byte(&stream)).await;
@@ -79,7 +85,7 @@ impl Port {
             Some(_) => {
                 tracing::warn!("a client sent plain HTTP to a port that expects HTTPS");
                 let (port, agreed) = (request::Port::PlainOnHttps, Some(Spoken::Http1));
-                return self.speak(stream, port, agreed, stopping).await;
+                return self.speak(stream, exchange, port, agreed, stopping).await;
             }
         }
         let patience = Duration::from_secs(limits::TLS_HANDSHAKE_TIMEOUT_SECS);
@@ -93,7 +99,8 @@ impl Port {
         session.set_buffer_limit(Some(self.buffers.tls));
         let agreed = secured.is_h2.then_some(Spoken::Http2);
         let port = request::Port::Secure(secured.version, secured.cipher);
-        self.speak(secured.stream, port, agreed, stopping).await
+        self.speak(secured.stream, exchange, port, agreed, stopping)
+            .await
     }
 
     /// Returns the first byte without removing it from the socket, or `None` if the client
@@ -123,6 +130,7 @@ impl Port {
     async fn speak<S>(
         self,
         socket: S,
+        exchange: Exchange,
         port: request::Port,
         agreed: Option<Spoken>,
         mut stopping: Stopping,
@@ -130,7 +138,6 @@ impl Port {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let exchange = Exchange::new(Arc::clone(&self.gateway.inner.clock));
         let mut socket = Connection::new(socket, exchange.clone());
         let spoken = match agreed {
             Some(agreed) => Some(agreed),
@@ -143,6 +150,8 @@ impl Port {
             exchange,
             port,
             peer: self.peer,
+            admission: self.admission,
+            responses: Arc::clone(&self.responses),
             places: Arc::clone(&self.streams),
             console: self.console.clone(),
             spelling: Arc::clone(&self.spelling),

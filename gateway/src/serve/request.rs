@@ -1,7 +1,7 @@
 //! Handles a request, from its parsed head to the last byte of the response.
 
 use std::net::IpAddr;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
@@ -10,12 +10,13 @@ use axum::body::Body;
 use bytes::Bytes;
 use cairn_admin::Console;
 use cairn_api::status::PLAIN_HTTP_REFUSED;
+use cairn_data::response_memory::{ResponsePool, ResponseShare};
 use cairn_requests::Client;
 use cairn_s3::{Code, S3Error};
 use cairn_world::Clock;
 use http::header::{CONNECTION, HeaderMap, HeaderValue, TRANSFER_ENCODING, UPGRADE};
 use http::{Method, Request, Response, StatusCode};
-use http_body::{Frame, SizeHint};
+use http_body::{Body as _, Frame, SizeHint};
 use hyper::body::Incoming;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -24,6 +25,7 @@ use super::expectation::{self, Received};
 use super::framing::FramingError;
 use super::http1_body::Watched;
 use super::http2::Pace;
+use super::places::Admission;
 use super::proxies;
 use super::spelling::Spelling;
 use super::unread::LingeringBody;
@@ -49,6 +51,9 @@ pub(super) struct Handler {
     pub(super) port: Port,
     /// The address of the other end of the connection.
     pub(super) peer: Option<IpAddr>,
+    pub(super) admission: Admission,
+    /// Limits the memory of responses on all connections.
+    pub(super) responses: Arc<ResponsePool>,
     /// Limits the number of HTTP/2 requests on all connections.
     pub(super) places: Arc<Semaphore>,
     /// The web console, which answers instead of the gateway on its own port.
@@ -67,7 +72,7 @@ impl Handler {
         request: Request<Incoming>,
     ) -> impl Future<Output = Response<Answer>> + Send + use<> {
         let error = self.exchange.begin();
-        Ending(self).answer(request, error)
+        Ending::new(self).answer(request, error)
     }
 
     /// Handles a request over HTTP/2.
@@ -77,12 +82,15 @@ impl Handler {
         pace: Pace,
     ) -> Response<Answer> {
         self.exchange.begin();
-        let ending = Ending(Arc::clone(&self));
+        let ending = Ending::new(Arc::clone(&self));
         let request =
             request.map(|body| LingeringBody::new(body, Arc::clone(&self.gateway.inner.clock)));
         let place = Arc::clone(&self.places).try_acquire_owned();
         let (response, place) = match place {
-            Ok(place) => (self.respond(request).await, Some(Arc::new(place))),
+            Ok(place) => (
+                self.respond(request, &ending.memory).await,
+                Some(Arc::new(place)),
+            ),
             Err(_) => {
                 let refused = S3Error::new(Code::SlowDown);
                 (app::refuse(&self.gateway.inner, &request, &refused), None)
@@ -98,16 +106,20 @@ impl Handler {
         };
         response.map(|body| Answer {
             body,
-            _ending: ending,
+            ending,
             stream: Some(Box::new(stream)),
         })
     }
 
     /// Handles a request after which the connection may be reused.
-    async fn respond_in_turn(&self, request: Request<Incoming>) -> Response<Body> {
+    async fn respond_in_turn(
+        &self,
+        request: Request<Incoming>,
+        memory: &Arc<ResponseShare>,
+    ) -> Response<Body> {
         let is_expectant = expectation::is_stated(&request);
         if !is_expectant && !request.headers().contains_key(TRANSFER_ENCODING) {
-            return self.respond(request).await;
+            return self.respond(request, memory).await;
         }
         let received = Received::default();
         let request = request.map(|body| Watched {
@@ -115,7 +127,7 @@ impl Handler {
             exchange: self.exchange.clone(),
             received: received.clone(),
         });
-        let response = self.respond(request).await;
+        let response = self.respond(request, memory).await;
         if !is_expectant || received.any() {
             response
         } else {
@@ -123,21 +135,42 @@ impl Handler {
         }
     }
 
-    async fn respond<B>(&self, mut request: Request<B>) -> Response<Body>
+    async fn respond<B>(
+        &self,
+        mut request: Request<B>,
+        memory: &Arc<ResponseShare>,
+    ) -> Response<Body>
     where
         B: http_body::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
+        let is_health_check = app::ABOUT_THE_SERVER.contains(&request.uri().path());
+        if self.admission == Admission::HealthChecksOnly && !is_health_check {
+            return app::refuse(&self.gateway.inner, &request, &S3Error::new(Code::SlowDown));
+        }
+        // The response to a write must arrive, because the write has happened.
+        let is_refusable = request.method() == Method::GET && !is_health_check;
         let client = self.client(request.headers());
         request.extensions_mut().insert(client);
-        match &self.console {
-            None => self.gateway.respond(request).await,
+        let response = match &self.console {
+            None => memory.follow(self.gateway.respond(request)).await,
             // Boxed, so that other requests reserve no memory for it.
             Some(console) => {
                 let request = request.map(Body::new);
-                Box::pin(self.gateway.answer_console(console, request)).await
+                memory
+                    .follow(Box::pin(self.gateway.answer_console(console, request)))
+                    .await
             }
+        };
+        let length = usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX);
+        if is_refusable && memory.lacks_memory(length) {
+            return app::refuse(
+                &self.gateway.inner,
+                &Request::new(()),
+                &S3Error::new(Code::SlowDown),
+            );
         }
+        response
     }
 
     /// Returns the client of a request with these headers. Only a trusted proxy can name another one than
@@ -185,16 +218,36 @@ fn is_no_path<B>(request: &Request<B>) -> bool {
 
 /// Notifies the connection, when it is dropped, that a response has been sent or abandoned.
 #[derive(Debug)]
-struct Ending(Arc<Handler>);
+struct Ending {
+    handler: Arc<Handler>,
+    memory: Arc<ResponseShare>,
+}
 
 impl Ending {
+    fn new(handler: Arc<Handler>) -> Self {
+        let memory = ResponseShare::new(&handler.responses);
+        Self { handler, memory }
+    }
+
+    /// Returns the next frame of a body, with its memory.
+    fn poll_frame(
+        &self,
+        body: &mut Body,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let polled = self
+            .memory
+            .follow_poll(|| Pin::new(body).poll_frame(context));
+        polled.map_ok(|frame| frame.map_data(|data| self.memory.send(data)))
+    }
+
     /// Handles a request over HTTP/1 that has begun, with the error in its framing.
     async fn answer(
         self,
         mut request: Request<Incoming>,
         error: Option<FramingError>,
     ) -> Response<Answer> {
-        let handler = &*self.0;
+        let handler = &*self.handler;
         let is_upgrade = request.headers().contains_key(UPGRADE);
         let takeover = is_upgrade.then(Takeover::default);
         if let Some(takeover) = &takeover {
@@ -210,7 +263,7 @@ impl Ending {
             }
             None => {
                 let is_chunked = request.headers().contains_key(TRANSFER_ENCODING);
-                let response = handler.respond_in_turn(request).await;
+                let response = handler.respond_in_turn(request, &self.memory).await;
                 // hyper closes the connection if the rest of the body is still to come, or if more
                 // than one chunk has not been read. It does not announce this to the client, so the
                 // response has to.
@@ -226,7 +279,9 @@ impl Ending {
             && let Some(takeover) = takeover
         {
             handler.exchange.hand_over(takeover);
-        } else if handler.gateway.inner.is_stopping.load(Ordering::Relaxed) {
+        } else if handler.gateway.inner.is_stopping.load(Ordering::Relaxed)
+            || handler.admission == Admission::HealthChecksOnly
+        {
             // A TCP load balancer redirects only new connections. A client that kept this connection would lose the
             // request that it sends just as the server closes the socket.
             response = closing(response);
@@ -234,7 +289,7 @@ impl Ending {
         handler.spelling.apply(&mut response);
         response.map(|body| Answer {
             body,
-            _ending: self,
+            ending: self,
             stream: None,
         })
     }
@@ -242,7 +297,7 @@ impl Ending {
 
 impl Drop for Ending {
     fn drop(&mut self) {
-        self.0.exchange.end();
+        self.handler.exchange.end();
     }
 }
 
@@ -250,7 +305,7 @@ impl Drop for Ending {
 #[derive(Debug)]
 pub(super) struct Answer {
     body: Body,
-    _ending: Ending,
+    ending: Ending,
     /// Boxed, because hyper moves the body of every response several times.
     stream: Option<Box<Stream>>,
 }
@@ -313,11 +368,11 @@ impl http_body::Body for Answer {
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let this = &mut *self;
         let Some(stream) = &mut this.stream else {
-            return pin!(&mut this.body).poll_frame(context);
+            return this.ending.poll_frame(&mut this.body, context);
         };
         if stream.rest.is_empty() && !stream.is_last {
             stream.pace.asked();
-            match ready!(pin!(&mut this.body).poll_frame(context)) {
+            match ready!(this.ending.poll_frame(&mut this.body, context)) {
                 Some(Ok(frame)) => match frame.into_data() {
                     Ok(data) => stream.rest = data,
                     Err(frame) => {

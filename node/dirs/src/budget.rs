@@ -25,6 +25,8 @@ const MEMORY_OF_DIRECTORY: u64 = 2 * MIB;
 const MEMORY_OF_CONNECTION: u64 = 112 * KIB;
 /// A connection with large buffers. Most of it is in the kernel.
 const MEMORY_OF_LARGE_BUFFERS: u64 = 4 * MIB;
+/// The least memory for responses. It has room for four listings with the longest keys.
+const MEMORY_OF_RESPONSES_MIN: usize = 12 << 20;
 /// With less memory, the unused parts of huge pages would take too much of it.
 const HUGE_PAGES_FROM: u64 = 2 * GIB;
 
@@ -33,7 +35,7 @@ const UPLOADS: u64 = 25;
 /// The shards that the disks collect for long writes.
 const SHARDS: u64 = 8;
 /// Uploads take more than they reserve, because freed buffers are kept for a while.
-const SLACK: u64 = 7;
+const SLACK: u64 = 5;
 const CONNECTIONS: u64 = 31;
 const LARGE_BUFFERS: u64 = 5;
 /// What the disks load ahead of downloads that bypass the page cache.
@@ -41,6 +43,7 @@ const DIRECT_READS: u64 = 2;
 const READ_AHEAD: u64 = 4;
 const FAST_DOWNLOADS: u64 = 1;
 const DOCUMENTS: u64 = 3;
+const RESPONSES: u64 = 2;
 const METADATA: u64 = 10;
 const INDEXES: u64 = 4;
 
@@ -54,6 +57,7 @@ const _: () = assert!(
         + READ_AHEAD
         + FAST_DOWNLOADS
         + DOCUMENTS
+        + RESPONSES
         + METADATA
         + INDEXES
         == 100
@@ -133,7 +137,7 @@ impl ProcessBudget {
             directories: directories as u64,
             preset: Preset::Production,
         };
-        cairn_world::aligned::keep_spare_buffers(budget.share(SLACK) / 2);
+        cairn_world::aligned::keep_spare_buffers(budget.share(SLACK) * 7 / 10);
         budget
     }
 
@@ -233,6 +237,7 @@ impl ProcessBudget {
             read_ahead: self.share(READ_AHEAD),
             fast_downloads: self.share(FAST_DOWNLOADS),
             documents: count(self.share(DOCUMENTS), least, usize::MAX),
+            responses: count(self.share(RESPONSES), MEMORY_OF_RESPONSES_MIN, usize::MAX),
             open_uploads: connections.streams.max(limits::UPLOADS_MAX),
         };
         let clients = connections.clients;
@@ -242,7 +247,7 @@ impl ProcessBudget {
         };
         if clients < (with_any_files.connections().clients).min(limits::CONNECTIONS_MAX) {
             tracing::warn!(
-                "the limit of {} open files allows only {clients} connections, and further ones wait: raise it with LimitNOFILE=65536 or ulimit -Hn",
+                "the limit of {} open files allows only {clients} connections, and further ones are refused: raise it with LimitNOFILE=65536 or ulimit -Hn",
                 self.files
             );
         }

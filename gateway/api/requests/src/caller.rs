@@ -6,6 +6,7 @@ use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use cairn_boxed::boxed;
 use cairn_data::read_body::ReadBody;
+use cairn_data::response_memory;
 use cairn_identity::{Origin, Scope, User};
 use cairn_model::Sha256;
 use cairn_s3::sigv4::{Authenticated, PayloadSigning};
@@ -193,6 +194,7 @@ impl Caller {
             document.extend_from_slice(&frame);
         }
         self.check_sha256(&cairn_digest::Sha256::of(&document))?;
+        response_memory::reserve(response_memory::COPIES * document.len()).await?;
         Ok(Some((document.freeze(), memory)))
     }
 }

@@ -31,6 +31,7 @@ type Pause = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 impl ResponseBody {
     fn new(read: ReadBody, limits: &RateLimits, clock: &Arc<dyn Clock>) -> Self {
+        cairn_data::response_memory::note_download();
         let pace = (!limits.is_empty()).then(|| Pace {
             limits: limits.clone(),
             clock: Arc::clone(clock),

@@ -15,7 +15,7 @@ use crate::{ReadError, WriteError};
 /// Tells a client what a failed query means.
 impl From<QueryError> for S3Error {
     fn from(error: QueryError) -> Self {
-        if error == QueryError::AwaitsDisks {
+        if matches!(error, QueryError::AwaitsDisks | QueryError::NoMemory) {
             tracing::debug!(%error, "a query failed");
         } else {
             tracing::warn!(%error, "a query failed");
@@ -24,6 +24,7 @@ impl From<QueryError> for S3Error {
             QueryError::Unavailable(_) | QueryError::AwaitsDisks => {
                 Self::new(Code::ServiceUnavailable)
             }
+            QueryError::NoMemory => Self::new(Code::SlowDown),
             QueryError::Protocol(_) => Self::new(Code::InternalError),
         }
     }

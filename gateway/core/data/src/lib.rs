@@ -42,6 +42,7 @@ pub mod readability;
 pub mod reader;
 pub mod reader_row;
 pub mod recoding;
+pub mod response_memory;
 #[cfg(test)]
 mod rig;
 pub mod session;

@@ -8,6 +8,7 @@
 //! slow down. Its upload then joins the slow ones, or is refused if they have their limit and a fast upload needs the memory.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -46,6 +47,8 @@ pub struct RequestMemory {
     pub fast_downloads: u64,
     /// For bodies of XML and JSON.
     pub documents: usize,
+    /// For listings and other [responses](crate::response_memory) that are built in memory.
+    pub responses: usize,
     /// The number of uploads that can be open. Each can hold a cell besides the memory for uploads.
     pub open_uploads: usize,
 }
@@ -58,6 +61,7 @@ impl Default for RequestMemory {
             read_ahead: 64 * GIB,
             fast_downloads: GIB,
             documents: limits::DOCUMENTS_LEN_MAX,
+            responses: usize::MAX,
             open_uploads: limits::UPLOADS_MAX,
         }
     }
@@ -72,6 +76,10 @@ pub(crate) struct UploadRoom {
     of_slow: Option<Share>,
     /// Its permit stands for the use of this memory by a step.
     step: Arc<Semaphore>,
+    /// The time for which the upload has waited for this memory. Its client could send meanwhile.
+    pub(crate) queued: Duration,
+    /// The bytes of the body that have arrived.
+    pub(crate) received: Arc<AtomicU64>,
 }
 
 impl UploadRoom {
@@ -82,6 +90,31 @@ impl UploadRoom {
             _of_all: of_all,
             of_slow,
             step: Arc::new(Semaphore::new(1)),
+            queued: Duration::ZERO,
+            received: Arc::default(),
+        }
+    }
+
+    /// Completes when the client has become slow. `waited` is the time for which the gateway has waited for it before.
+    ///
+    /// The client is judged at each cell, because all uploads in the queue wait for the verdicts on those before them.
+    async fn until_slow(&self, clock: &dyn Clock, waited: Duration) {
+        let cell = u64::from(limits::CELL_LEN);
+        let begun = clock.monotonic();
+        loop {
+            let rate = ClientRate {
+                bytes: self.received.load(Ordering::Relaxed),
+                waited: waited + self.queued + clock.monotonic().saturating_sub(begun),
+            };
+            let least = if rate.bytes <= cell {
+                tuning::QUEUED_CELL_WAIT
+            } else {
+                ClientRate::default().patience(cell)
+            };
+            clock.sleep(rate.patience(cell).max(least)).await;
+            if self.received.load(Ordering::Relaxed) == rate.bytes {
+                return;
+            }
         }
     }
 
@@ -270,21 +303,22 @@ impl MemoryPools {
         Arc::strong_count(&self.uploads.waiting) > 1
     }
 
-    /// Completes when an upload must give its memory to a fast client. Its own client becomes slow after `patience`.
+    /// Completes when an upload must give its memory to a fast client. The gateway has `waited` for its own client so far.
     pub(crate) async fn displacement(
         &self,
         clock: &dyn Clock,
         room: &mut UploadRoom,
-        patience: Duration,
+        waited: Duration,
     ) -> WriteError {
-        let mut pause = patience;
+        if room.of_slow.is_none() {
+            room.until_slow(clock, waited).await;
+        }
         while room.of_slow.is_none() {
-            clock.sleep(pause).await;
             room.of_slow = self.slow_uploads.try_take(room.account, room.bytes);
             if room.of_slow.is_none() && self.is_awaited() {
                 return WriteError::NoMemory;
             }
-            pause = tuning::MEMORY_LOOK;
+            clock.sleep(tuning::MEMORY_LOOK).await;
         }
         std::future::pending().await
     }

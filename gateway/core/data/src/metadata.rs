@@ -15,7 +15,7 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query;
 use cairn_world::Clock;
 
-use crate::tuning;
+use crate::{response_memory, tuning};
 
 /// Why a query was not answered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,6 +28,9 @@ pub enum QueryError {
         "metadata is unavailable: the cluster has no partition table, because it waits for disks"
     )]
     AwaitsDisks,
+    /// Other requests hold the memory that the answer can need. The client can try again later.
+    #[error("no memory is free for the response")]
+    NoMemory,
     /// The query or its answer is malformed, or one side does not know it.
     #[error("metadata protocol error: {0}")]
     Protocol(&'static str),
@@ -157,7 +160,17 @@ impl Metadata {
         self.clock.monotonic() >= deadline
     }
 
-    async fn ask(&self, query: Query) -> Result<Answer, QueryError> {
+    async fn ask(&self, mut query: Query) -> Result<Answer, QueryError> {
+        match response_memory::needed_for(&mut query) {
+            // Boxed, so that other queries reserve no memory for it.
+            Some((share, bytes)) => {
+                Box::pin(response_memory::ask(self, query, &share, bytes)).await
+            }
+            None => self.ask_with_retries(query).await,
+        }
+    }
+
+    pub(crate) async fn ask_with_retries(&self, query: Query) -> Result<Answer, QueryError> {
         let mut backoff = Backoff::new();
         let mut attempt = 1;
         let deadline = self.deadline();

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_boxed::boxed;
+use cairn_data::response_memory;
 use cairn_model::{RowVersion, limits};
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
@@ -257,7 +258,8 @@ impl Service {
             *asked = self.clock.monotonic();
             let after = self.tail.end();
             let mut reader = ChangeReader::of_all(after.clone());
-            match reader.next_page(self, limits::CHANGES_PER_ANSWER).await {
+            let page = reader.next_page(self, limits::CHANGES_PER_ANSWER);
+            match response_memory::without_share(page).await {
                 Ok(answer) => {
                     if answer.more {
                         *asked = Duration::ZERO;

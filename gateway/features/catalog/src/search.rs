@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cairn_api::catalog::CatalogPage;
 use cairn_boxed::boxed;
+use cairn_data::response_memory;
 use cairn_identity::Origin;
 use cairn_model::limits::{CATALOG_RESTARTS_MAX, LIST_BUCKETS_MAX};
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
@@ -144,6 +145,8 @@ impl SearchCall<'_> {
 
     /// Returns whether the scan has reached the end of the last bucket.
     async fn scan_buckets(&self, scan: &mut RunningScan<'_>) -> Result<bool, S3Error> {
+        // A search that waited for memory during its turn would block the searches that hold the memory.
+        response_memory::reserve(self.request.limit as usize * response_memory::ROW_LEN).await?;
         let mut names = self.bucket_names().await?;
         names.retain(|name| name.as_str() >= scan.bucket());
         for (index, name) in names.iter().enumerate() {

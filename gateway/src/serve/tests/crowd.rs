@@ -5,6 +5,10 @@ use super::*;
 
 /// Starts a port with these limits.
 async fn port(connections: usize, streams: usize) -> Served {
+    port_with_memory(connections, streams, usize::MAX).await
+}
+
+async fn port_with_memory(connections: usize, streams: usize, responses: usize) -> Served {
     let site = Site::new(1, 0).with_bucket().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -15,6 +19,8 @@ async fn port(connections: usize, streams: usize) -> Served {
         connections: Arc::new(Semaphore::new(connections)),
         streams: Arc::new(Semaphore::new(streams)),
         large_buffers: Arc::new(Semaphore::new(0)),
+        responses: ResponsePool::new(responses, site.clock.clone()),
+        admission: Admission::Regular,
         buffers: BufferSizes::SMALL,
         console: None,
         spelling: Arc::new(Spelling::learn().await.unwrap()),
@@ -53,6 +59,81 @@ async fn connections_beyond_the_limit_wait_for_a_place() {
     for mut stream in waiting {
         assert!(until(&mut stream, "live\n").await.contains("200"));
     }
+}
+
+/// Sends a signed request without its body.
+async fn send_head(served: &Served, method: &Method, target: &str, body: &[u8]) -> TcpStream {
+    let length = format!("content-length: {}\r\n", body.len());
+    let head = served.head(method, target, body, &length);
+    let mut stream = served.connect().await;
+    stream.write_all(head.as_bytes()).await.unwrap();
+    settle().await;
+    stream
+}
+
+#[tokio::test]
+async fn the_longest_idle_connection_makes_room_and_a_busy_one_stays() {
+    let served = port(3, 1).await;
+    let mut busy = send_head(&served, &Method::PUT, "/bucket/key", b"abc").await;
+    let mut idle = Vec::new();
+    for _ in 0..2 {
+        let mut stream = served.connect().await;
+        health(&mut stream, "live", "live\n").await;
+        settle().await;
+        served.site.clock.advance(tuning::CLOSABLE_AFTER);
+        idle.push(stream);
+    }
+    let mut new = send_head(&served, &Method::GET, "/bucket/none", b"").await;
+    assert!(until(&mut new, "</Error>").await.contains("NoSuchKey"));
+    assert!(closed(&mut idle[0]).await);
+    assert!(health(&mut idle[1], "live", "live\n").await.contains("200"));
+    busy.write_all(b"abc").await.unwrap();
+    assert!(
+        until(&mut busy, "\r\n\r\n")
+            .await
+            .starts_with("HTTP/1.1 200")
+    );
+}
+
+#[tokio::test]
+async fn a_health_check_passes_the_clients_that_wait_for_busy_connections() {
+    let served = port(1, 1).await;
+    let mut busy = send_head(&served, &Method::PUT, "/bucket/key", b"abc").await;
+    let mut waiting = send_head(&served, &Method::GET, "/bucket/none", b"").await;
+    let mut probe = served.connect().await;
+    served.site.clock.advance(tuning::PLACE_PATIENCE);
+    assert!(health(&mut probe, "live", "live\n").await.contains("200"));
+    assert!(until(&mut waiting, "</Error>").await.contains("SlowDown"));
+    assert!(closed(&mut waiting).await && closed(&mut probe).await);
+    busy.write_all(b"abc").await.unwrap();
+    assert!(
+        until(&mut busy, "\r\n\r\n")
+            .await
+            .starts_with("HTTP/1.1 200")
+    );
+}
+
+#[tokio::test]
+async fn a_long_listing_waits_for_the_memory_of_a_slow_reader_and_a_short_one_does_not() {
+    let served = port_with_memory(8, 8, 128 << 10).await;
+    for number in 0..100 {
+        let target = format!("/bucket/{number:03}{}", "k".repeat(900));
+        let put = served.site.call(Method::PUT, &target, "").await;
+        assert_eq!(put.status, 200);
+    }
+    // The window of this client has room for one byte of the page.
+    let (mut slow, _connection) = client(&served, 1).await;
+    let request = served.over_h2(&Method::GET, "/bucket", b"");
+    let stalled = begin(&mut slow, request, true).await.0.await.unwrap();
+    assert_eq!(stalled.status(), 200);
+    let mut long = send_head(&served, &Method::GET, "/bucket", b"").await;
+    let mut short = send_head(&served, &Method::GET, "/bucket?prefix=00", b"").await;
+    let end = "</ListBucketResult>";
+    assert_eq!(until(&mut short, end).await.matches("<Key>").count(), 10);
+    settle().await;
+    assert!(long.try_read(&mut [0]).is_err(), "the memory is taken");
+    drop(stalled);
+    assert_eq!(until(&mut long, end).await.matches("<Key>").count(), 100);
 }
 
 #[tokio::test]

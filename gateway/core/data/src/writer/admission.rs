@@ -44,7 +44,10 @@ pub(super) async fn reserve<S: Source>(
     let room = path
         .memory
         .for_upload(clock, destination.domain, bytes, rate);
-    Ok((room.await?, rate))
+    let mut room = room.await?;
+    room.queued = clock.monotonic().saturating_sub(begun + rate.waited);
+    intake.count_in(&room.received, read);
+    Ok((room, rate))
 }
 
 /// Reads a body of one stripe while memory is short, so that the rate of its client matters.
@@ -60,11 +63,10 @@ pub(super) async fn read_stripe<S: Source>(
     let length = source.length();
     let body = (&mut *intake, &mut *source);
     let (mut room, rate) = reserve(path, destination, body, length, bytes).await?;
-    let until_slow = rate.patience(length.saturating_sub(rate.bytes));
     let step = tokio::select! {
         biased;
         step = intake.read(source, length) => step?,
-        error = path.memory.displacement(path.clock.as_ref(), &mut room, until_slow) => return Err(error),
+        error = path.memory.displacement(path.clock.as_ref(), &mut room, rate.waited) => return Err(error),
     };
     Ok((step, room))
 }
@@ -179,12 +181,11 @@ impl Admitted {
             }
             std::future::pending::<Infallible>().await
         };
-        let until_slow = self.rate.patience(bytes);
         let output = tokio::select! {
             biased;
             output = read => output,
             never = giving_up => match never {},
-            error = self.path.memory.displacement(clock, &mut self.room, until_slow) => return Err(error),
+            error = self.path.memory.displacement(clock, &mut self.room, self.rate.waited) => return Err(error),
         };
         self.rate.bytes += bytes;
         self.rate.waited += clock.monotonic().saturating_sub(begun);

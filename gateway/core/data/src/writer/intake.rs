@@ -4,6 +4,7 @@
 //! processor. MD5 and SHA-256 take longer and follow for a whole step ([`hashing`](crate::hashing)).
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use cairn_digest::sha256;
@@ -62,6 +63,8 @@ pub(super) struct Intake {
     length: u64,
     /// The first segment, if it was read before the first step.
     first_segment: Option<PooledBuf>,
+    /// Counts the bytes that have arrived, if the rate of the client matters.
+    received: Option<Arc<AtomicU64>>,
     conversion: Conversion,
     /// The CRC-64/NVME of the body so far.
     crc64nvme: u64,
@@ -87,6 +90,7 @@ impl Intake {
             path: Arc::clone(path),
             length,
             first_segment: None,
+            received: None,
             conversion: Conversion::new(form),
             crc64nvme: 0,
             chunk: Chunk::default(),
@@ -155,6 +159,12 @@ impl Intake {
         Ok(wanted as u64)
     }
 
+    /// Counts the bytes of the body in `received` from now on. `read` bytes have arrived already.
+    pub(super) fn count_in(&mut self, received: &Arc<AtomicU64>, read: u64) {
+        received.store(read, Ordering::Relaxed);
+        self.received = Some(Arc::clone(received));
+    }
+
     /// Reads the next `length` bytes: whole segments, or the end of the body.
     ///
     /// # Errors
@@ -178,6 +188,9 @@ impl Intake {
             } else {
                 let filled = source.fill(&mut plain, next).await;
                 filled.map_err(WriteError::Body)?;
+                if let Some(received) = &self.received {
+                    received.fetch_add(next as u64, Ordering::Relaxed);
+                }
             }
             let segment = plain.get(begin..).unwrap_or_default();
             self.convert(source, segment, cells.next())?;

@@ -119,6 +119,22 @@ async fn clients_that_stall_after_a_burst_give_way_to_a_fast_one() {
 }
 
 #[tokio::test]
+async fn a_long_queue_of_clients_that_stall_after_a_burst_delays_a_fast_one_briefly() {
+    let rig = Arc::new(with_memory(Rig::new(4, 2, 6).await, 16 << 20));
+    let body = Bytes::from(pattern(2 * MIB));
+    // About 40 uploads have memory, and five of them at a time are judged.
+    let stalled = (0..100).map(|_| begin(&rig, &body, 1, 3_600 * SECOND));
+    let stalled: Vec<_> = stalled.collect();
+    settle().await;
+    let (begun, passing) = (now(&rig), rig.let_time_pass());
+    rig.write(Script::new(pattern(MIB))).await.unwrap();
+    passing.abort();
+    let waited = now(&rig) - begun;
+    assert!(waited < 6 * SECOND, "{waited:?}");
+    stalled.iter().for_each(JoinHandle::abort);
+}
+
+#[tokio::test]
 async fn further_chunks_wait_for_a_turn_and_a_client_that_stalls_loses_its_turn() {
     let rig = Arc::new(Rig::new(1, 0, 1).await);
     let body = Bytes::from(vec![0; 16 * MIB]);
