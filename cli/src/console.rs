@@ -382,7 +382,9 @@ pub(crate) fn status(text: impl std::fmt::Display) {
     show_rows();
     if std::io::stderr().is_terminal() {
         let text = text.to_string();
-        let _ = write!(std::io::stderr().lock(), "\r\x1b[K{}", harmless(&text));
+        // Wrapping is off meanwhile, because only the last row of a wrapped line could be replaced.
+        let line = format!("\r\x1b[K\x1b[?7l{}\x1b[?7h", harmless(&text));
+        let _ = std::io::stderr().write_all(line.as_bytes());
     }
 }
 

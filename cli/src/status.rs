@@ -14,8 +14,8 @@ use cairn_api::replication::RuleReport;
 use cairn_api::route::{NoContent, Route};
 use cairn_api::routes;
 use cairn_api::sites::PeerReport;
-use cairn_api::states::{DiskLeaving, HealthState};
-use cairn_api::status::{LESS_TOLERANT, Problem, ProblemKind, REMOVED_MEMBER, Severity, sentence};
+use cairn_api::states::{DiskLeaving, HealthCause, HealthState};
+use cairn_api::status::{LESS_TOLERANT, Problem, ProblemKind, Severity, sentence};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -23,11 +23,9 @@ pub(crate) use self::parts::disk_state;
 use self::screen::{Detail, Screen};
 use crate::args::StatusArgs;
 use crate::client::{Client, EXPECTS_HTTPS};
-use crate::status::health::{Health, without_majority};
+use crate::status::health::{Health, RefusedWrites, without_majority};
 use crate::{Fatal, console};
 
-/// The title of the problem of a server that runs, but was called with the wrong scheme.
-const HTTPS_EXPECTED: &str = "This port expects HTTPS";
 const WATCH_EVERY: Duration = Duration::from_secs(2);
 /// A little longer than a gateway reuses the result of a health check.
 const HEALTH_EXPIRES_AFTER: Duration = Duration::from_millis(1_100);
@@ -40,6 +38,9 @@ struct StatusReport {
     overview: Option<ClusterOverview>,
     /// The other sites, unless the caller may not see them.
     sites: Option<Vec<PeerReport>>,
+    /// Whether the server runs, but was called with the wrong scheme.
+    #[serde(skip)]
+    expects_https: bool,
 }
 
 pub(crate) fn run(args: &StatusArgs) -> Result<(), Fatal> {
@@ -114,18 +115,13 @@ impl StatusReport {
         match client.ask("/health").and_then(read) {
             Ok(health) => report.health = health,
             Err(error) if error.has_code(EXPECTS_HTTPS) => {
-                let text = sentence(&error.to_string());
-                let text = text
-                    .split_once(". ")
-                    .map_or(text.as_str(), |(_, remedy)| remedy);
-                report
-                    .problems
-                    .push(Problem::new(Severity::Critical, HTTPS_EXPECTED, text));
+                let why = error.refusal_message(EXPECTS_HTTPS).unwrap_or_default();
+                report.problems = vec![Problem::from_warning(Severity::Critical, why)];
+                report.expects_https = true;
                 return report;
             }
             Err(error) => {
-                // The error about an address from a data directory already ends with this advice.
-                let advice = if error.to_string().ends_with("--endpoint") {
+                let advice = if client.endpoint.is_from_file() {
                     ""
                 } else {
                     " Start the server, or name a running server with --endpoint."
@@ -142,7 +138,7 @@ impl StatusReport {
             }
         }
         // Without a quorum, every other request would only run into its timeout.
-        let is_removed = report.health.reason.as_deref() == Some(REMOVED_MEMBER);
+        let is_removed = report.health.cause == Some(HealthCause::RemovedMember);
         if report.health.members.is_empty() && !is_removed {
             report.fetch_details(client);
         }
@@ -209,10 +205,9 @@ impl StatusReport {
         if is_degraded && self.health.status == Some(HealthState::Ok) {
             self.health.status = Some(HealthState::Degraded);
             self.health.reason = Some(LESS_TOLERANT.to_owned());
+            self.health.cause = Some(HealthCause::LessTolerant);
         }
-        let explain = |why: &str| sentence(why.split(": `cairn status`").next().unwrap_or(why));
-        let refusal = |why| Problem::new(Severity::Critical, "Writes are refused", why);
-        let reason = explain(self.health.reason.as_deref().unwrap_or_default());
+        let reason = explain(self.health.reason.as_deref());
         let is_explained = self.overview.is_some()
             && self.problems.iter().any(|problem| {
                 let explains_tolerance = matches!(
@@ -236,7 +231,7 @@ impl StatusReport {
                 "No quorum",
                 sentence(&without_majority(&self.health.members).to_string()),
             )),
-            Some(HealthState::Ok) => None,
+            Some(HealthState::Ok | HealthState::ReadOnly) => None,
             Some(HealthState::Degraded) if is_explained => None,
             Some(HealthState::Degraded) if self.is_degraded_by_move() => {
                 let is_noted = self
@@ -256,49 +251,53 @@ impl StatusReport {
                 "The store is degraded",
                 reason,
             )),
-            Some(HealthState::ReadOnly) => Some(refusal(reason)),
             _ => Some(Problem::new(
                 Severity::Critical,
                 "This server is not ready",
                 reason,
             )),
         };
-        let also_refused = match (&self.health.status, &self.health.write_error) {
-            (Some(HealthState::Degraded), Some(why)) => Some(refusal(explain(why))),
-            _ => None,
-        };
-        for problem in problem.into_iter().chain(also_refused) {
-            self.problems
-                .retain(|other| sentence(&other.title) != problem.text);
-            let problem = self.with_space_advice(problem);
-            self.problems.insert(0, problem);
-        }
+        let serves = matches!(
+            self.health.status,
+            Some(HealthState::Degraded | HealthState::ReadOnly)
+        );
+        let refused = self.health.refused_writes().filter(|_| serves);
+        let refusal = refused.map(|refused| self.refusal(refused));
+        self.problems
+            .splice(..0, refusal.into_iter().chain(problem));
         self.problems.sort_by_key(|problem| problem.severity);
     }
 
-    /// Makes one entry of a refusal for lack of space and the problem that explains it. The disks report their space a
-    /// moment after they begin to refuse writes, so that problem can still be missing.
-    fn with_space_advice(&mut self, refusal: Problem) -> Problem {
-        // Every reason that is a lack of space names this option.
-        if !refusal.text.contains("--keep-free") {
-            return refusal;
+    /// Says which writes are refused. A refusal for lack of space takes the place of the problem that explains it. The disks
+    /// report their space a moment after they begin to refuse writes, so that problem can still be missing.
+    fn refusal(&mut self, refused: RefusedWrites) -> Problem {
+        let health = &self.health;
+        let why = explain(health.write_error.as_deref().or(health.reason.as_deref()));
+        let title = sentence(refused.statement());
+        let mut refusal = Problem::new(
+            Severity::Critical,
+            title.trim_end_matches('.'),
+            why + refused.caveat(),
+        );
+        if let Some(
+            HealthCause::DisksFull | HealthCause::MetadataNearlyFull | HealthCause::MetadataFull,
+        ) = health.write_cause
+        {
+            let is_space = |problem: &mut Problem| problem.kind == ProblemKind::Space;
+            if let Some(space) = self.problems.extract_if(.., is_space).next() {
+                let text = format!("{}.{} {}", space.title, refused.caveat(), space.text);
+                (refusal.text, refusal.command) = (text.trim_end().to_owned(), space.command);
+            }
+            refusal.kind = ProblemKind::Space;
+            refusal
+                .command
+                .get_or_insert_with(|| "cairn admin space".to_owned());
         }
-        let is_space = |problem: &mut Problem| problem.kind == ProblemKind::Space;
-        let (text, command) = match self.problems.extract_if(.., is_space).next() {
-            Some(space) => (format!("{}. {}", space.title, space.text), space.command),
-            None => (refusal.text, None),
-        };
-        ProblemKind::Space
-            .problem(refusal.severity, refusal.title, text)
-            .with_command(command.unwrap_or_else(|| "cairn admin space".to_owned()))
-    }
-
-    fn refuses_writes(&self) -> bool {
-        self.health.status == Some(HealthState::ReadOnly) || self.health.write_error.is_some()
+        refusal
     }
 
     fn is_less_tolerant(&self) -> bool {
-        self.health.reason.as_deref() == Some(LESS_TOLERANT)
+        self.health.cause == Some(HealthCause::LessTolerant)
     }
 
     /// Whether `/health` misses only shards, which an addition or a drain has delayed.
@@ -314,6 +313,12 @@ impl StatusReport {
             .iter()
             .any(|problem| problem.severity != Severity::Notice)
     }
+}
+
+/// A reason of `/health` as a sentence, without the advice to run this command.
+fn explain(reason: Option<&str>) -> String {
+    let reason = reason.unwrap_or_default();
+    sentence(reason.split(": `cairn status`").next().unwrap_or(reason))
 }
 
 fn site_problem(peer: &PeerReport) -> Option<Problem> {

@@ -6,7 +6,6 @@ use std::borrow::Cow;
 use cairn_api::status::REMOVED_MEMBER;
 use cairn_model::format_version::BELOW_FLOOR;
 use cairn_service::cluster::MemberState;
-use cairn_world::FaultKind;
 use serde_json::{Value, json};
 
 use crate::state::AppState;
@@ -62,7 +61,7 @@ impl AppState {
     fn has_faulty_metadata_disk(&self) -> bool {
         let faults = self.service.health.get().map(|board| board.faults());
         let mut faults = faults.into_iter().flatten();
-        faults.any(|fault| fault.kind == FaultKind::MetadataDisk)
+        faults.any(|fault| fault.kind.is_about_metadata())
     }
 }
 

@@ -10,7 +10,6 @@ use cairn_gateway::Gateway;
 use cairn_membership::Member;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
-use cairn_world::FaultKind;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(crate) const UNREACHED: &str = "the other voters have not reached this server since its start";
@@ -66,10 +65,7 @@ pub(crate) async fn wait(member: &Member, own: &Metadata, gateway: &Gateway, wor
     };
     loop {
         let faults = world.health.recent_faults(world.clock.monotonic());
-        let replica = if faults
-            .iter()
-            .any(|fault| fault.kind == FaultKind::MetadataDisk)
-        {
+        let replica = if faults.iter().any(|fault| fault.kind.is_about_metadata()) {
             ReplicaState::Faulty
         } else if own.has_caught_up().await {
             ReplicaState::Current

@@ -124,7 +124,7 @@ impl Operator {
     fn sees_only(&self, kind: ProblemKind) -> Problem {
         self.waits_for(&format!("only {kind:?} is shown"), |problems| {
             let alarms = problems.iter().filter(|problem| {
-                problem.severity != Severity::Notice && problem.title != "Writes are refused"
+                problem.severity != Severity::Notice && !problem.title.ends_with("are refused")
             });
             alarms.map(|problem| problem.kind).eq([kind])
         });

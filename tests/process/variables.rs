@@ -119,6 +119,7 @@ fn a_replacement_of_minio_gets_its_origins_and_lists_later_restrictions() {
         assert!(listed.contains(name), "{listed}");
     }
     assert!(!site.printed().contains(&console));
+    wait_for_status(&server, "Ignored variable: MINIO_API_ROOT_ACCESS");
     server.stop();
     site.set_variables(&minio);
     let _server = site.start();

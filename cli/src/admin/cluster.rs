@@ -215,14 +215,22 @@ fn summary_lines(overview: &ClusterOverview) -> Vec<String> {
         });
     }
     if let Some(survival) = &cluster.survival {
-        for text in [&survival.data].into_iter().chain(&survival.metadata) {
-            // Programs compare these sentences, so the server keeps their words.
-            lines.push(console::either(
-                text.replace("it is whole", "healthy")
-                    .replace("is away", "is offline")
-                    .replace("recoding", "re-encoding"),
-                text.clone(),
-            ));
+        match &cluster.tolerance {
+            Some(tolerance) if console::is_for_people() => {
+                lines.extend(
+                    [&tolerance.summary]
+                        .into_iter()
+                        .chain(&tolerance.details)
+                        .cloned(),
+                );
+            }
+            // Programs compare these sentences.
+            _ => lines.extend(
+                [&survival.data]
+                    .into_iter()
+                    .chain(&survival.metadata)
+                    .cloned(),
+            ),
         }
         let warnings = survival.warnings.iter();
         lines.extend(warnings.map(|warning| format!("WARNING: {warning}")));

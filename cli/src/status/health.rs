@@ -1,6 +1,6 @@
 //! The health check of a gateway, which also responds without a majority of the voters.
 
-use cairn_api::states::HealthState;
+use cairn_api::states::{HealthCause, HealthState};
 use cairn_model::format_version::BELOW_FLOOR;
 use serde::{Deserialize, Serialize};
 
@@ -11,15 +11,62 @@ use crate::Fatal;
 pub(crate) struct Health {
     pub(crate) status: Option<HealthState>,
     pub(crate) reason: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cause: Option<HealthCause>,
     /// Why writes fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) write_error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) write_cause: Option<HealthCause>,
     /// Present while data lacks shards, or a voter rebuilds its metadata.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) warning: Option<String>,
     /// The members of the cluster, if the majority of the voters does not answer.
     #[serde(default)]
     pub(crate) members: Vec<Member>,
+}
+
+/// The writes that a store refuses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RefusedWrites {
+    All,
+    Uploads,
+    /// Smaller objects need fewer disks, or only the metadata.
+    LargeUploads,
+    SmallUploads,
+}
+
+impl Health {
+    pub(crate) fn refused_writes(&self) -> Option<RefusedWrites> {
+        let refused = match self.write_cause {
+            Some(HealthCause::TooFewDisks | HealthCause::DisksFull) => RefusedWrites::LargeUploads,
+            Some(HealthCause::MetadataNearlyFull) => RefusedWrites::SmallUploads,
+            Some(HealthCause::MetadataFull) => RefusedWrites::Uploads,
+            _ => RefusedWrites::All,
+        };
+        (self.status == Some(HealthState::ReadOnly) || self.write_error.is_some())
+            .then_some(refused)
+    }
+}
+
+impl RefusedWrites {
+    pub(crate) fn statement(self) -> &'static str {
+        match self {
+            Self::All => "writes are refused",
+            Self::Uploads => "uploads are refused",
+            Self::LargeUploads => "uploads of 64 KiB or more are refused",
+            Self::SmallUploads => "uploads of up to 4 KiB are refused",
+        }
+    }
+
+    /// What is known about the other uploads, as a sentence that follows another.
+    pub(crate) fn caveat(self) -> &'static str {
+        match self {
+            Self::All | Self::Uploads => "",
+            Self::LargeUploads => " Smaller uploads may still work.",
+            Self::SmallUploads => " Larger uploads may still work.",
+        }
+    }
 }
 
 #[derive(Debug, Deserialize, Serialize)]

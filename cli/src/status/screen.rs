@@ -7,6 +7,7 @@ use cairn_api::status::{Problem, Severity};
 use cairn_placement::amounts::{duration, size};
 use textwrap::{Options, WordSplitter};
 
+use super::health::RefusedWrites;
 use super::{StatusReport, parts};
 use crate::console::{self, Tone, printable};
 
@@ -123,10 +124,9 @@ impl Screen {
             ]
             .map(size);
             let about = if capacity.estimated { "about " } else { "" };
-            let space = if report.refuses_writes() {
-                format!("{all} for objects, but none is available for uploads")
-            } else {
-                format!("{free} free of {all} for objects")
+            let space = match report.health.refused_writes() {
+                Some(refused) => format!("{all} for objects, but {}", refused.statement()),
+                None => format!("{free} free of {all} for objects"),
             };
             let text = format!("{space}; {about}{raw} raw, erasure coding {scheme}");
             self.field("Capacity", &text);
@@ -227,14 +227,11 @@ fn verdict(report: &StatusReport) -> (Tone, String) {
         Some(HealthState::Ok) if report.needs_attention() => (Tone::Warning, "Needs attention"),
         Some(HealthState::Ok) => (Tone::Good, "Healthy"),
         Some(HealthState::Degraded) => (Tone::Warning, "Degraded"),
-        Some(HealthState::ReadOnly) => (Tone::Bad, "Read-only"),
-        None if report
-            .problems
-            .iter()
-            .any(|problem| problem.title == super::HTTPS_EXPECTED) =>
-        {
-            (Tone::Warning, "Not connected")
-        }
+        Some(HealthState::ReadOnly) => match report.health.refused_writes() {
+            Some(RefusedWrites::All) | None => (Tone::Bad, "Read-only"),
+            Some(_) => (Tone::Bad, "Uploads restricted"),
+        },
+        None if report.expects_https => (Tone::Warning, "Not connected"),
         _ => (Tone::Bad, "Unavailable"),
     };
     let (safety, _) = tolerance(report);

@@ -31,6 +31,7 @@ fn report(health: &str, disks: u32, failed: u32) -> StatusReport {
         problems: (0..failed).map(problem).collect(),
         overview: from_value(overview).unwrap(),
         sites: Some(Vec::new()),
+        expects_https: false,
     };
     report.add_health();
     report
@@ -96,7 +97,7 @@ fn the_first_lines_promise_nothing_that_the_health_check_contradicts() {
         screen.starts_with("Healthy. The summary.\nA detail.\n"),
         "{screen}"
     );
-    report.health = from_value(json!({"status": "degraded", "reason": LESS_TOLERANT})).unwrap();
+    report.health = from_value(json!({"status": "degraded", "cause": "less-tolerant"})).unwrap();
     assert!(!shown(&report, Detail::OneScreen).contains("The summary."));
 }
 
@@ -131,22 +132,22 @@ fn a_machine_that_fails_after_the_health_check_is_neither_healthy_nor_online() {
 
 #[test]
 fn a_bad_health_check_is_repeated_if_the_details_contradict_it() {
-    for (status, reason, degraded, is_outdated) in [
-        ("unavailable", "metadata does not answer", true, true),
-        ("degraded", LESS_TOLERANT, false, true),
-        ("degraded", LESS_TOLERANT, true, false),
-        ("degraded", "a part is faulty", false, false),
-        ("read-only", "the disks are full", false, false),
+    for (status, cause, degraded, is_outdated) in [
+        ("unavailable", "other", true, true),
+        ("degraded", "less-tolerant", false, true),
+        ("degraded", "less-tolerant", true, false),
+        ("degraded", "other", false, false),
+        ("read-only", "disks-full", false, false),
         ("ok", "", false, false),
     ] {
         let tolerance = Tolerance {
             degraded,
             ..Default::default()
         };
-        let mut report = with_tolerance(json!({"status": status, "reason": reason}), tolerance);
-        assert_eq!(report.is_health_outdated(), is_outdated, "{reason}");
+        let mut report = with_tolerance(json!({"status": status, "cause": cause}), tolerance);
+        assert_eq!(report.is_health_outdated(), is_outdated, "{cause}");
         report.overview = None;
-        assert!(!report.is_health_outdated(), "{reason}");
+        assert!(!report.is_health_outdated(), "{cause}");
     }
 }
 
@@ -160,6 +161,36 @@ fn a_degraded_store_says_when_it_also_refuses_writes() {
 }
 
 #[test]
+fn a_store_that_takes_some_writes_is_not_called_read_only() {
+    for (cause, verdict, title) in [
+        (None, "Read-only", "Writes are refused"),
+        (
+            Some("too-few-disks"),
+            "Uploads restricted",
+            "Uploads of 64 KiB or more are refused",
+        ),
+        (
+            Some("metadata-nearly-full"),
+            "Uploads restricted",
+            "Uploads of up to 4 KiB are refused",
+        ),
+        (
+            Some("metadata-full"),
+            "Uploads restricted",
+            "Uploads are refused",
+        ),
+    ] {
+        let health = json!({"status": "read-only", "reason": "why", "write_cause": cause});
+        let report = with_tolerance(health, Tolerance::default());
+        assert!(
+            shown(&report, Detail::All).starts_with(verdict),
+            "{cause:?}"
+        );
+        assert_eq!(report.problems[0].title, title);
+    }
+}
+
+#[test]
 fn a_full_store_is_one_problem_with_a_command_even_before_the_disks_report() {
     let explained = ProblemKind::Space
         .problem(Severity::Warning, "Low on free space: /mnt/a", "The cause.")
@@ -169,8 +200,7 @@ fn a_full_store_is_one_problem_with_a_command_even_before_the_disks_report() {
         (vec![explained], "cairn du s3://photos"),
     ] {
         let mut report = report("read-only", 6, 0);
-        report.health.reason =
-            Some("the disks are full up to their reserve (--keep-free)".to_owned());
+        report.health.write_cause = Some(HealthCause::DisksFull);
         report.problems = problems;
         report.add_health();
         let [only] = report.problems.as_slice() else {
@@ -188,7 +218,7 @@ fn a_shard_that_a_move_has_delayed_raises_no_alarm_unless_a_disk_is_missing() {
     let needs_attention = |moving_slots: u32, warning: Option<&str>, ready: bool| {
         let mut report = report("ok", 3, 0);
         report.health =
-            from_value(json!({"status": "degraded", "reason": LESS_TOLERANT, "warning": warning}))
+            from_value(json!({"status": "degraded", "cause": "less-tolerant", "warning": warning}))
                 .unwrap();
         let cluster = &mut report.overview.as_mut().unwrap().cluster;
         cluster.repair = Some(cairn_api::repair::Repair {

@@ -5,14 +5,15 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use cairn_api::states::HealthState;
+use cairn_api::states::{HealthCause, HealthState};
 use cairn_api::status::LESS_TOLERANT;
 use cairn_model::{DiskId, limits};
 use cairn_service::cluster::RepairInfo;
 use cairn_wire::jobs::METADATA_REPAIR;
 use cairn_wire::metadata as wire;
+use serde_json::{Map, Value};
 
-use super::Judged;
+use super::{Judged, Verdict};
 
 const SOME_UNREADABLE: &str = "so many disks are offline that some objects may be unreadable";
 const DATA_UNREADABLE: &str =
@@ -27,13 +28,41 @@ const COMMITS_STALLED: &str =
 const CLOCK_REFUSES: &str =
     "writes could get a wrong date: `cairn status` names the clock and the remedy";
 
+/// Why a check fails. Clients decide by the cause, and only show the text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct HealthReason {
+    pub(super) cause: Option<HealthCause>,
+    pub(super) text: Cow<'static, str>,
+}
+
+impl HealthReason {
+    pub(super) fn new(cause: HealthCause, text: &'static str) -> Self {
+        let (cause, text) = (Some(cause), text.into());
+        Self { cause, text }
+    }
+
+    pub(super) fn add_to(&self, fields: &mut Map<String, Value>, [text, cause]: [&str; 2]) {
+        fields.insert(text.to_owned(), self.text.as_ref().into());
+        if let Some(known) = &self.cause {
+            fields.insert(cause.to_owned(), known.name().into());
+        }
+    }
+}
+
+impl<T: Into<Cow<'static, str>>> From<T> for HealthReason {
+    fn from(text: T) -> Self {
+        let text = text.into();
+        Self { cause: None, text }
+    }
+}
+
 /// What the metadata knows about the whole cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderReport {
     /// How many more failure domains the least protected of the data that lacks shards can lose.
     pub(super) least_spare: Option<i32>,
     /// Why the metadata may not take new objects.
-    pub(super) refusal: Option<&'static str>,
+    refusal: Option<HealthReason>,
     pub(super) has_faults: bool,
     /// Whether a voter is silent, behind or rebuilding its metadata.
     pub(super) lacks_voter: bool,
@@ -47,7 +76,7 @@ impl LeaderReport {
     /// The report about a leader that does not answer.
     pub(super) fn silent() -> Self {
         Self {
-            refusal: Some("the leader of the metadata does not answer"),
+            refusal: Some("the leader of the metadata does not answer".into()),
             ..Self::default()
         }
     }
@@ -59,11 +88,17 @@ impl LeaderReport {
         };
         let away = state.away.iter().filter(|_| !state.counting);
         let away = away.filter_map(|away| away.disk.as_ref().try_into().ok().map(DiskId));
+        let space = if state.refuses_objects {
+            HealthCause::MetadataFull
+        } else {
+            HealthCause::MetadataNearlyFull
+        };
+        let stalled = status.commits_stalled.then_some(COMMITS_STALLED);
+        let refuses_all = stalled.or(state.clock_refuses_writes.then_some(CLOCK_REFUSES));
+        let full = RepairInfo::metadata_full(state).map(|text| HealthReason::new(space, text));
         Self {
             least_spare: state.least_spare,
-            refusal: RepairInfo::metadata_full(state)
-                .or(status.commits_stalled.then_some(COMMITS_STALLED))
-                .or(state.clock_refuses_writes.then_some(CLOCK_REFUSES)),
+            refusal: refuses_all.map(HealthReason::from).or(full),
             has_faults: processes.any(|health| !health.faults.is_empty()),
             lacks_voter: status.nodes.iter().any(is_silent_voter)
                 || status.stalled.iter().any(|id| status.voters.contains(id))
@@ -73,13 +108,22 @@ impl LeaderReport {
             counted_away: away.collect(),
         }
     }
+
+    /// Adds the leader's refusal to a gateway's own verdict. The reason that concerns more writes is reported.
+    pub(super) fn restrict(&self, writes: Verdict) -> Verdict {
+        match self.refusal.clone() {
+            Some(why) if why.cause == Some(HealthCause::MetadataNearlyFull) => writes.and(Err(why)),
+            Some(why) => Err(why),
+            None => writes,
+        }
+    }
 }
 
 /// Returns the status and its reason, for a gateway that is ready.
 pub(super) fn status(
     judged: &Judged,
     leader: &LeaderReport,
-) -> (HealthState, Option<Cow<'static, str>>) {
+) -> (HealthState, Option<HealthReason>) {
     let degraded = |why: &'static str| (HealthState::Degraded, Some(why.into()));
     // The leader knows where the data is, and the gateway only where it could be.
     let is_counted = judged.away.is_subset(&leader.counted_away);
@@ -98,7 +142,8 @@ pub(super) fn status(
     } else if leader.has_faults {
         degraded(PART_FAULTY)
     } else if leader.least_spare.is_some() || leader.lacks_voter || !judged.away.is_empty() {
-        degraded(LESS_TOLERANT)
+        let why = HealthReason::new(HealthCause::LessTolerant, LESS_TOLERANT);
+        (HealthState::Degraded, Some(why))
     } else {
         (HealthState::Ok, None)
     }
@@ -124,7 +169,7 @@ mod tests {
 
     fn reason(judged: &Judged, state: &wire::RepairAnswer, told: &wire::StatusAnswer) -> String {
         let (_, reason) = status(judged, &LeaderReport::new(state, told));
-        reason.unwrap_or_default().into_owned()
+        reason.map(|why| why.text.into_owned()).unwrap_or_default()
     }
 
     #[test]
@@ -148,13 +193,31 @@ mod tests {
         state.clock_refuses_writes = true;
         assert_eq!(
             LeaderReport::new(&state, &told).refusal,
-            Some(CLOCK_REFUSES)
+            Some(CLOCK_REFUSES.into())
         );
         told.commits_stalled = true;
         assert_eq!(
             LeaderReport::new(&state, &told).refusal,
-            Some(COMMITS_STALLED)
+            Some(COMMITS_STALLED.into())
         );
+    }
+
+    #[test]
+    fn a_refusal_of_small_objects_hides_no_wider_refusal() {
+        let state = wire::RepairAnswer {
+            refuses_small_objects: true,
+            ..Default::default()
+        };
+        let mut told = wire::StatusAnswer::default();
+        let cause = |told: &wire::StatusAnswer, writes: Verdict| {
+            let refusal = LeaderReport::new(&state, told).restrict(writes);
+            refusal.unwrap_err().cause
+        };
+        assert_eq!(cause(&told, Ok(())), Some(HealthCause::MetadataNearlyFull));
+        let full = HealthReason::new(HealthCause::DisksFull, "full");
+        assert_eq!(cause(&told, Err(full)), Some(HealthCause::DisksFull));
+        told.commits_stalled = true;
+        assert_eq!(cause(&told, Ok(())), None);
     }
 
     #[test]

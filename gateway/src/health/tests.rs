@@ -127,6 +127,7 @@ async fn the_summary_names_version_and_uptime() {
     assert_eq!((status, &second["status"]), (200, &json!("read-only")));
     assert_eq!(second["reason"], "too few disks are available");
     assert_eq!(second["write_error"], second["reason"]);
+    assert_eq!(second["write_cause"], "too-few-disks");
     assert_eq!(first.get("write_error"), None);
     site.metadata.set_down(true);
     let (status, third) = said().await;

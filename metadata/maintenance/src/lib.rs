@@ -86,6 +86,7 @@ pub mod recoding_room;
 mod recoding_state;
 mod release_slots;
 pub mod repair;
+pub mod repair_obstacle;
 mod repair_rate;
 pub mod repair_state;
 pub mod replica;

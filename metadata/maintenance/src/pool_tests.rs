@@ -145,7 +145,7 @@ fn assess(facts: &PlanFacts, away: &[u8]) -> Assessed {
     Assessed {
         data: protection.assess(&facts.totals),
         recoding: recoding.state(&facts.totals, &mut obstacles),
-        obstacles: obstacles.concat(),
+        obstacles: obstacles.into_iter().map(|one| one.text).collect(),
     }
 }
 

@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 
 use cairn_model::{Coding, DiskId, limits};
-use cairn_placement::amounts::size;
 use cairn_state::keyspace::chunk_index::ChunkTotal;
 use cairn_state::query::DueChunks;
-use cairn_wire::jobs::CODING_CHANGE;
-use cairn_wire::metadata::{ClusterAnswer, OutdatedData, RecodingState};
+use cairn_wire::jobs::DATA_MOVEMENT;
+use cairn_wire::metadata::{ClusterAnswer, ObstacleReport, OutdatedData, RecodingState};
 use cairn_wire::pools::{PoolCoding, PoolSet};
 
 use super::protection::ProtectionFacts;
 use super::recoding_room::{DiskMargin, NewShards, RecodingInputs};
+use super::repair_obstacle::RepairObstacle;
 use crate::disk_health::HealthMap;
 
 /// The job may use one of so many parts of the room at once, because the reports of the disks are some seconds old.
@@ -93,7 +93,7 @@ impl RecodingFacts<'_> {
     pub(super) fn state(
         &self,
         totals: &[ChunkTotal],
-        obstacles: &mut Vec<String>,
+        obstacles: &mut Vec<ObstacleReport>,
     ) -> RecodingState {
         let (pools, due) = (&self.protection.seats.pools, &self.inputs.due);
         let all = Outdated::all(pools, totals, due);
@@ -115,14 +115,12 @@ impl RecodingFacts<'_> {
         }
         let margins = DiskMargin::of_all(self.cluster, self.inputs, self.health, totals);
         let room = |(pool, longest)| self.room(pool, longest, &margins);
-        let rooms: Result<Vec<u64>, String> = targets.into_iter().map(room).collect();
+        let rooms: Result<Vec<u64>, _> = targets.into_iter().map(room).collect();
         if let Some(obstacle) = rooms.as_ref().err().filter(|_| !outdated.is_empty()) {
-            obstacles.push(obstacle.clone());
+            obstacles.push(obstacle.clone().into());
         }
         if due.is_searching {
-            obstacles.push(format!(
-                "More data may lack the coding of its storage class, because the objects are still being searched. `cairn admin job show {CODING_CHANGE}` shows the search."
-            ));
+            obstacles.push(RepairObstacle::RecodingSearch.into());
         }
         let describe = |(stored, totals): (PoolCoding, Vec<ChunkTotal>)| OutdatedData {
             coding: Some(stored.coding.into()),
@@ -155,14 +153,12 @@ impl RecodingFacts<'_> {
         pool: u8,
         longest: u64,
         margins: &BTreeMap<DiskId, DiskMargin>,
-    ) -> Result<u64, String> {
+    ) -> Result<u64, RepairObstacle> {
         if self.cluster.frozen_since != 0 {
-            return Err(
-                "Nothing is re-encoded until the check after the restore has ended.".to_owned(),
-            );
+            return Err(RepairObstacle::RecodingAwaitsRestoreCheck);
         }
         if self.cluster.movement_paused {
-            return Err("Nothing is re-encoded while the job data-movement is paused.".to_owned());
+            return Err(RepairObstacle::RecodingPaused(DATA_MOVEMENT));
         }
         let mut slots: BTreeMap<DiskId, u64> = BTreeMap::new();
         let table = self.protection.seats.table.pool(pool).into_iter();
@@ -177,9 +173,7 @@ impl RecodingFacts<'_> {
         for (disk, held) in slots {
             // A whole chunk must not be replaced by one that lacks shards.
             if self.protection.away.contains(&disk) {
-                return Err(format!(
-                    "The re-encoding waits for disk {disk}, which is offline. Bring it back, or replace it."
-                ));
+                return Err(RepairObstacle::RecodingTargetOffline(disk));
             }
             let Some(margin) = margins.get(&disk) else {
                 continue;
@@ -187,11 +181,11 @@ impl RecodingFacts<'_> {
             let floor = margin.floor(longest);
             let room = margin.free.saturating_sub(floor) / STEP_PARTS;
             if room < limits::SMALL_CHUNK_LEN {
-                return Err(format!(
-                    "The re-encoding waits for free space on disk {disk}, which has {} free and needs more than {}. Old shards are deleted after about two minutes; if it waits longer, add disks or delete objects.",
-                    size(margin.free),
-                    size(floor + STEP_PARTS * limits::SMALL_CHUNK_LEN)
-                ));
+                return Err(RepairObstacle::RecodingTargetFull {
+                    disk,
+                    free: margin.free,
+                    needed: floor + STEP_PARTS * limits::SMALL_CHUNK_LEN,
+                });
             }
             least = least.min(room.saturating_mul(all) / held);
         }

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_model::{DiskId, DomainLevel};
-use cairn_placement::survival::MOVES_AWAIT_UPLOADS;
+use cairn_model::DiskId;
 use cairn_placement::{LossRule, Move, PlacementError};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Pool, Protection, Remedy, RepairAnswer};
@@ -17,6 +16,7 @@ use super::placement::{self, disk_id};
 use super::protection::{DataState, ProtectionFacts, RolledBack};
 use super::recoding_room::RecodingInputs;
 use super::recoding_state::RecodingFacts;
+use super::repair_obstacle::RepairObstacle;
 use super::repair_rate::{self, RateMeter};
 use super::slot_sizes::SlotSizes;
 use super::verified::{RefinedTotals, VerifiedTotals};
@@ -24,7 +24,7 @@ use crate::disk_health::{DiskHealth, HealthMap};
 
 /// How long a rebuild that failed is reported.
 const FAILURE_SHOWN: Duration = Duration::from_secs(30);
-/// The disks that the sentences about obstacles name, for each kind of obstacle.
+/// The disks that are named for each kind of obstacle.
 const DISKS_NAMED: usize = 8;
 
 /// The last rebuild that failed on a disk.
@@ -130,7 +130,8 @@ impl RepairFacts<'_> {
         let releases = cluster.releases.iter().filter_map(|one| disk_id(&one.disk));
         answer.releasing_slots = count(releases.filter(|disk| !away.contains(disk)).count());
         answer.planned_slots = count(notes.remaining.len());
-        answer.obstacles = self.obstacles(&seats, &away, &notes);
+        let obstacles = self.obstacles(&seats, &away, &notes);
+        answer.obstacle_reports = obstacles.into_iter().map(Into::into).collect();
         self.add_data(&seats, &away, &notes, &mut answer);
         self.add_times(&notes, &mut answer);
         answer
@@ -174,9 +175,8 @@ impl RepairFacts<'_> {
         }
         answer.least_spare = Some(hopeful.least_spare.unwrap_or(0).min(0));
         answer.least_spare_disks = Some(hopeful.least_spare_disks.unwrap_or(0).min(0));
-        answer.obstacles.push(format!(
-            "The protection of the data is not known yet, because disks have not reported since a restart: {awaited}. Ask again in a few seconds."
-        ));
+        let unheard = RepairObstacle::UnheardDisks(awaited);
+        answer.obstacle_reports.push(unheard.into());
     }
 
     fn add_data(
@@ -224,7 +224,8 @@ impl RepairFacts<'_> {
         let suspect = totals.iter().filter(|total| total.key.suspect);
         let unverified: u64 = suspect.map(|total| total.row.chunks).sum();
         if unverified > 0 {
-            answer.obstacles.push(format!("Damaged chunks that have not been verified yet may survive less than is shown: {unverified}."));
+            let obstacle = RepairObstacle::UnverifiedChunks(unverified);
+            answer.obstacle_reports.push(obstacle.into());
         }
         answer.unverified_chunks = Some(unverified);
         let mut state: DataState = facts.assess(&totals);
@@ -249,7 +250,7 @@ impl RepairFacts<'_> {
             };
             // An old coding stays in use for as long as lost chunks have it.
             totals.extend(lost);
-            answer.recoding = Some(recoding.state(&totals, &mut answer.obstacles));
+            answer.recoding = Some(recoding.state(&totals, &mut answer.obstacle_reports));
         }
     }
 
@@ -339,36 +340,18 @@ impl RepairFacts<'_> {
         seats: &Seats,
         away: &BTreeSet<DiskId>,
         notes: &RepairNotes,
-    ) -> Vec<String> {
-        let mut all = Vec::new();
-        if let Some(error) = notes.plan_error {
-            let remedy = match error {
-                PlacementError::TooFewDomains {
-                    level: DomainLevel::Node,
-                    ..
-                } => "Add a machine",
-                PlacementError::TooFewDomains {
-                    level: DomainLevel::Zone,
-                    ..
-                } => "Add a machine in another zone",
-                _ => "Add disks",
-            };
-            all.push(format!("No slot can move: {error}. {remedy}."));
-        }
-        for disk in notes.full.iter().take(DISKS_NAMED) {
-            all.push(format!("Disk {disk} has no free space for the slots that it should get. Add disks, or delete objects."));
-        }
+    ) -> Vec<RepairObstacle> {
+        let mut all = Vec::from_iter(notes.plan_error.map(RepairObstacle::NoPlacement));
+        let full = notes.full.iter().copied().take(DISKS_NAMED);
+        all.extend(full.map(RepairObstacle::TargetFull));
         let moving = moves::under_way(self.cluster, seats);
         let waiting = notes.remaining.iter().map(|step| step.to);
         let targets: BTreeSet<DiskId> = moving.iter().map(|one| one.next).chain(waiting).collect();
         let targets = targets
             .intersection(away)
             .filter(|disk| !seats.lost.contains(disk));
-        for disk in targets.take(DISKS_NAMED) {
-            all.push(format!(
-                "Slots wait for disk {disk}, which is offline. Bring it back, or declare it lost."
-            ));
-        }
+        let targets = targets.copied().take(DISKS_NAMED);
+        all.extend(targets.map(RepairObstacle::TargetOffline));
         let has_work = !moving.is_empty() || self.least_spare_listed.is_some();
         let is_recent =
             |failure: &RebuildFailure| has_work && failure.at + FAILURE_SHOWN > self.now;
@@ -377,28 +360,21 @@ impl RepairFacts<'_> {
             .iter()
             .filter(|(_, failure)| is_recent(failure));
         for (disk, RebuildFailure { error, .. }) in failures.take(DISKS_NAMED) {
-            all.push(format!(
-                "A shard could not be rebuilt on disk {disk}, and will be tried again: {error}."
-            ));
+            all.push(RepairObstacle::RebuildFailed(*disk, error.clone()));
         }
         let is_copied = |one| notes.progress.copied(one) == SlotCopied::All;
         if !moving.is_empty() && moving.iter().all(is_copied) {
-            all.push(MOVES_AWAIT_UPLOADS.to_owned());
+            all.push(RepairObstacle::AwaitsUploads);
         }
         if !notes.remaining.is_empty() && !placement::is_weighed(self.cluster) {
-            all.push("Nothing is balanced until every disk has reported its size.".to_owned());
+            all.push(RepairObstacle::DiskSizesUnknown);
         }
-        for disk in RolledBack::of(self.cluster).stale.iter().take(DISKS_NAMED) {
-            all.push(format!("Disk {disk} has gone back in time. Its shards do not count until it has been rechecked."));
-        }
-        for disk in self.losses.unchecked.difference(away).take(DISKS_NAMED) {
-            all.push(format!("Disk {disk} has missing or unreadable segments. Its shards do not count until it has been checked."));
-        }
+        let stale = RolledBack::of(self.cluster).stale.into_iter();
+        all.extend(stale.take(DISKS_NAMED).map(RepairObstacle::DiskStale));
+        let unchecked = self.losses.unchecked.difference(away).take(DISKS_NAMED);
+        all.extend(unchecked.copied().map(RepairObstacle::DiskLacksSegments));
         if self.cluster.frozen_since != 0 {
-            all.push(
-                "Nothing is balanced or released until the check after the restore has ended."
-                    .to_owned(),
-            );
+            all.push(RepairObstacle::AwaitsRestoreCheck);
         }
         all
     }

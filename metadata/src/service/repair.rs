@@ -20,6 +20,7 @@ use cairn_maintenance::disk_health::{DiskHealth, HealthMap};
 use cairn_maintenance::placement;
 use cairn_maintenance::recoding_room::RecodingInputs;
 use cairn_maintenance::repair::RepairReplica;
+use cairn_maintenance::repair_obstacle::RepairObstacle;
 use cairn_maintenance::repair_state::{RepairFacts, RepairNotes};
 use cairn_maintenance::replica::{Replica as _, read_rows};
 
@@ -55,7 +56,8 @@ impl Metadata {
         answer.clock_refuses_writes =
             self.host.stamp().is_err() || self.clock_status().refuses_writes;
         if let Some(mut damage) = damage {
-            answer.obstacles.insert(0, damage.clone());
+            let obstacle = RepairObstacle::MetadataDamaged(damage.clone());
+            answer.obstacle_reports.insert(0, obstacle.into());
             damage.truncate(damage.floor_char_boundary(limits::TASK_ERROR_LEN_MAX));
             answer.tasks.push(TaskState {
                 name: METADATA_REPAIR.to_owned(),
@@ -66,6 +68,8 @@ impl Metadata {
                 ..TaskState::default()
             });
         }
+        let reports = answer.obstacle_reports.iter();
+        answer.obstacles = reports.map(|report| report.text.clone()).collect();
         Ok(answer)
     }
 
@@ -106,18 +110,17 @@ impl Metadata {
         .withdraw_outage(notes, &mut answer);
         let is_ready = |disk: &DiskId| matches!(health.get(disk), Some(DiskHealth::Ready { .. }));
         let chunks = rows.totals.iter().map(|total| total.row.chunks).sum();
-        answer
-            .obstacles
-            .extend(self.check_obstacles(is_ready, rows.cluster.is_indexed.then_some(chunks)));
+        let checks = self.check_obstacles(is_ready, rows.cluster.is_indexed.then_some(chunks));
+        let checks = checks.into_iter().map(Into::into);
+        answer.obstacle_reports.extend(checks);
         if rows.is_recoding_paused
             && answer
                 .recoding
                 .as_ref()
                 .is_some_and(|state| state.bytes > 0)
         {
-            answer.obstacles.push(format!(
-                "Nothing is re-encoded while the job {CODING_CHANGE} is paused."
-            ));
+            let paused = RepairObstacle::RecodingPaused(CODING_CHANGE);
+            answer.obstacle_reports.push(paused.into());
             answer.all_ends_in_ms = None;
         }
         self.host.measure_room().await;

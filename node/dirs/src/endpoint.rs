@@ -65,6 +65,11 @@ impl Endpoint {
             || address.is_ok_and(|address| address.is_loopback() || address.is_unspecified())
     }
 
+    /// Whether the address was read from a data directory. [`Self::unreached`] then advises to start the server.
+    pub fn is_from_file(&self) -> bool {
+        self.file.is_some()
+    }
+
     /// The error of a command that could not reach the store at this address.
     pub fn unreached(&self, why: impl Display) -> Fatal {
         let why = why.to_string();

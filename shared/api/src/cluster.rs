@@ -6,8 +6,8 @@ use utoipa::ToSchema;
 use crate::backups::BackupStatus;
 use crate::repair::Repair;
 use crate::states::{
-    BuildState, ClusterFaultKind, DiskLeaving, DiskRollback, DiskTrouble, FailingPart, NodeRole,
-    ProcessState,
+    BuildState, ClusterFaultKind, DiskLeaving, DiskRollback, DiskTrouble, FailingPart, FaultCause,
+    NodeRole, ProcessState,
 };
 
 /// The cluster, with the state of its backups and sites.
@@ -81,6 +81,9 @@ pub struct ClusterFault {
     /// Such as `shard-disk`, `metadata-disk`, `link`, `clock` or `resource`. Later releases may add kinds.
     #[schema(value_type = String)]
     pub kind: ClusterFaultKind,
+    /// Narrows the kind down, such as `missing-copy` or `low-space` for a `metadata-disk`. Later releases may add causes.
+    #[schema(value_type = Option<String>)]
+    pub cause: Option<FaultCause>,
     /// The directory, the peer or the resource.
     pub part: String,
     /// What was observed.
@@ -147,7 +150,7 @@ pub struct Process {
 }
 
 /// The program that a process runs.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Build {
     /// `reported` if there is a version. Otherwise `away` if the process has been unresponsive for 10 seconds, or `unknown`.
     #[schema(value_type = String)]
@@ -224,8 +227,8 @@ pub struct Survival {
 /// The failures that a store tolerates now. Each number holds whichever parts fail.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Tolerance {
-    /// What fails: `disk`, `machine` or `zone`. It is `directory` if directories share a device, and `node` if all nodes share
-    /// a machine.
+    /// What fails: `disk`, `machine` or `zone`. It is `directory` if all directories share a device, and `node` if all nodes
+    /// share a machine.
     #[schema(value_type = String)]
     pub part: FailingPart,
     /// The failures after which every object can be read. Null if some data cannot be read now.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::states::RebuildState;
+use crate::states::{RebuildState, RepairCause};
 
 /// The redundancy of the data, and the work that is left.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -60,6 +60,20 @@ pub struct Repair {
     pub progress: Option<String>,
     /// Unreadable data, a deadline that cannot be met, and what holds the work up.
     pub warnings: Vec<String>,
+    /// The same warnings with their causes.
+    #[serde(default)]
+    pub warning_details: Vec<RepairWarning>,
+}
+
+/// A warning about the repair.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RepairWarning {
+    /// Such as `unreadable`, `metadata-full`, `no-placement` or `other`. Later releases may add causes.
+    #[schema(value_type = String)]
+    pub cause: RepairCause,
+    /// The ID of the disk that the warning is about.
+    pub disk: Option<String>,
+    pub text: String,
 }
 
 /// The data with one level of redundancy.

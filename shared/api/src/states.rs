@@ -96,6 +96,40 @@ states! {
         Unavailable = "unavailable",
     }
 
+    /// The reasons of `/health` that a client treats specially.
+    enum HealthCause {
+        /// Shards, disks or voters are missing.
+        LessTolerant = "less-tolerant",
+        /// The other members refuse this process.
+        RemovedMember = "removed-member",
+        /// Too few disks work to store an erasure-coded chunk.
+        TooFewDisks = "too-few-disks",
+        /// All disks work, but too few have space for an erasure-coded chunk.
+        DisksFull = "disks-full",
+        /// The metadata takes no contents of small objects.
+        MetadataNearlyFull = "metadata-nearly-full",
+        /// The metadata takes no new objects.
+        MetadataFull = "metadata-full",
+    }
+
+    /// Why the repair has a warning.
+    enum RepairCause {
+        Unreadable = "unreadable",
+        MetadataNearlyFull = "metadata-nearly-full",
+        MetadataFull = "metadata-full",
+        NoPlacement = "no-placement",
+        AwaitsUploads = "awaits-uploads",
+        DiskSizesUnknown = "disk-sizes-unknown",
+        AwaitsRestoreCheck = "awaits-restore-check",
+        Other = "other",
+    }
+
+    /// The `cairn_world::FaultKind::cause` that a process has reported.
+    enum FaultCause {
+        MissingCopy = "missing-copy",
+        LowSpace = "low-space",
+    }
+
     /// Whether the resource use of a process is known.
     enum ProcessState {
         /// The process has reported it.
@@ -192,7 +226,7 @@ states! {
     /// The part whose failures the tolerance counts.
     #[derive(Default)]
     enum FailingPart {
-        /// Directories share a device.
+        /// All directories share a device.
         Directory = "directory",
         #[default]
         Disk = "disk",

@@ -33,8 +33,12 @@ pub enum FaultKind {
     Ldap,
     /// An OpenID provider cannot be used.
     OpenId,
-    /// A directory with metadata is full, slow or has failed.
+    /// A directory with metadata is slow or has failed.
     MetadataDisk,
+    /// A directory lacks its copy of the metadata, which is read from another directory.
+    MetadataCopy,
+    /// The directory from which the metadata is read is nearly full.
+    MetadataSpace,
     /// A directory with shards is full, slow or has failed.
     ShardDisk,
     /// Calls between this process and a running member fail.
@@ -57,12 +61,26 @@ impl FaultKind {
             Self::Variable => "variable",
             Self::Ldap => "ldap",
             Self::OpenId => "openid",
-            Self::MetadataDisk => "metadata-disk",
+            Self::MetadataDisk | Self::MetadataCopy | Self::MetadataSpace => "metadata-disk",
             Self::ShardDisk => "shard-disk",
             Self::Link => "link",
             Self::SlowPeer => "slow-peer",
             Self::Import => "import",
             Self::Credentials => "credentials",
+        }
+    }
+
+    /// Whether the part is a directory with metadata.
+    pub fn is_about_metadata(self) -> bool {
+        self.name() == Self::MetadataDisk.name()
+    }
+
+    /// Distinguishes the kinds that share a name. It is empty for the general kind.
+    pub fn cause(self) -> &'static str {
+        match self {
+            Self::MetadataCopy => "missing-copy",
+            Self::MetadataSpace => "low-space",
+            _ => "",
         }
     }
 }

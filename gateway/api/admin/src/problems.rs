@@ -5,14 +5,17 @@
 use cairn_api::backups::{BackupStatus, BackupTargetStatus};
 use cairn_api::cluster::{Cluster, ClusterFault, ClusterOverview, Disk, Node};
 use cairn_api::names::PartNames;
+use cairn_api::repair::RepairWarning;
 pub(crate) use cairn_api::shell_word;
 use cairn_api::states::ClusterFaultKind::{self, MetadataDisk, ShardDisk};
-use cairn_api::states::{DiskLeaving, DiskRollback, DiskTrouble, JobState, NodeRole, RebuildState};
+use cairn_api::states::{
+    DiskLeaving, DiskRollback, DiskTrouble, FaultCause, JobState, NodeRole, RebuildState,
+    RepairCause,
+};
 use cairn_api::status::Severity::{Critical, Notice, Warning};
 use cairn_api::status::{Problem, ProblemKind, sentence};
 use cairn_placement::Survival;
 use cairn_placement::amounts::duration;
-use cairn_placement::survival::MOVES_AWAIT_UPLOADS;
 
 /// Returns the problems, the most severe first.
 pub(crate) fn find(overview: &ClusterOverview, survival: Option<&Survival>) -> Vec<Problem> {
@@ -21,7 +24,8 @@ pub(crate) fn find(overview: &ClusterOverview, survival: Option<&Survival>) -> V
         cluster,
         names: PartNames::of(cluster),
     };
-    let mut found = parts.of_repair();
+    let warnings = cluster.repair.iter().flat_map(|one| &one.warning_details);
+    let mut found = Vec::from_iter(warnings.filter_map(|warning| parts.of_repair(warning)));
     found.extend(cluster.nodes.iter().filter_map(|node| parts.of_node(node)));
     found.extend(cluster.disks.iter().filter_map(|disk| parts.of_disk(disk)));
     found.extend(
@@ -238,9 +242,7 @@ impl NamedCluster<'_> {
     fn metadata_fault(&self, node: &str, path: Option<&str>) -> String {
         match self.fault_at(&MetadataDisk, node, path) {
             None => String::new(),
-            Some(fault) if lacks_only_copy(fault) => {
-                sentence(fault.problem.split(": ").next().unwrap_or_default())
-            }
+            Some(fault) if lacks_only_copy(fault) => sentence(&fault.problem),
             Some(fault) => paragraph(&[&sentence(&fault.problem), &sentence(&fault.remedy)]),
         }
     }
@@ -277,7 +279,7 @@ impl NamedCluster<'_> {
         let path = Some(fault.part.as_str());
         let mut disks = self.cluster.disks.iter();
         let metadata = self.fault_at(&MetadataDisk, &fault.node, path);
-        metadata.is_none_or(|fault| fault.problem.starts_with("the disk is nearly full"))
+        metadata.is_none_or(|fault| fault.cause == Some(FaultCause::LowSpace))
             && disks.any(|disk| {
                 disk.node == fault.node
                     && disk.path() == path
@@ -331,43 +333,31 @@ impl NamedCluster<'_> {
         ))
     }
 
-    /// Whether a warning of the leader follows from a cause that has a problem of its own, or is part of every move.
-    fn is_consequence(&self, warning: &str) -> bool {
+    /// Returns `None` for a warning that follows from a cause with a problem of its own, or that is part of every move.
+    fn of_repair(&self, warning: &RepairWarning) -> Option<Problem> {
         let cluster = self.cluster;
-        let is_named = |disk: &Disk| {
-            let has_problem =
-                disk.ready != Some(true) || disk.rollback == Some(DiskRollback::Stale);
-            has_problem && warning.contains(&disk.id)
+        let is_explained_by = |disk: &Disk| {
+            warning.disk.as_ref() == Some(&disk.id)
+                && (disk.ready != Some(true) || disk.rollback == Some(DiskRollback::Stale))
         };
         let mut offline = cluster.repair.iter().flat_map(|repair| &repair.away);
-        warning == MOVES_AWAIT_UPLOADS
-            || cluster.disks.iter().any(is_named)
-            || (warning.starts_with("Nothing is balanced or released")
-                && cluster.frozen_since.is_some())
-            || (warning.starts_with("No slot can move")
-                && offline.any(|disk| disk.remedy == RebuildState::TooFewDomains))
-    }
-
-    fn of_repair(&self) -> Vec<Problem> {
-        let Some(repair) = &self.cluster.repair else {
-            return Vec::new();
-        };
-        let problem = |warning: &String| {
-            let text = with_names(warning, &self.names);
+        let lacks_domains = offline.any(|disk| disk.remedy == RebuildState::TooFewDomains);
+        let (kind, severity) = match warning.cause {
+            _ if cluster.disks.iter().any(is_explained_by) => return None,
+            RepairCause::AwaitsUploads => return None,
+            RepairCause::MetadataFull | RepairCause::MetadataNearlyFull => return None,
+            RepairCause::AwaitsRestoreCheck if cluster.frozen_since.is_some() => return None,
+            RepairCause::NoPlacement if lacks_domains => return None,
             // A new disk reports its size within seconds, and a disk that does not report is offline.
-            if warning.starts_with("Nothing is balanced until") {
-                ProblemKind::DataMovement.warning(Notice, &text)
-            } else if repair.least_spare.is_some_and(i32::is_negative) {
-                ProblemKind::Repair.warning(Critical, &text)
-            } else {
-                ProblemKind::Repair.warning(Warning, &text)
-            }
+            RepairCause::DiskSizesUnknown => (ProblemKind::DataMovement, Notice),
+            RepairCause::Unreadable => (ProblemKind::Repair, Critical),
+            _ => (ProblemKind::Repair, Warning),
         };
-        let warnings = repair.warnings.iter();
-        warnings
-            .filter(|warning| !self.is_consequence(warning))
-            .map(problem)
-            .collect()
+        let text = match &warning.disk {
+            Some(id) => warning.text.replace(id, self.names.argument(id)),
+            None => warning.text.clone(),
+        };
+        Some(kind.warning(severity, &text))
     }
 
     /// The missing voters and shards, unless an offline machine or disk explains them.
@@ -407,9 +397,7 @@ impl NamedCluster<'_> {
 }
 
 fn lacks_only_copy(fault: &ClusterFault) -> bool {
-    fault
-        .problem
-        .starts_with("this directory has no copy of the metadata")
+    fault.cause == Some(FaultCause::MissingCopy)
 }
 
 fn of_layout(survival: &Survival) -> Vec<Problem> {
@@ -447,17 +435,6 @@ fn paragraph(sentences: &[&str]) -> String {
         .filter(|text| !text.is_empty())
         .collect::<Vec<_>>()
         .join(" ")
-}
-
-/// Replaces the IDs in a warning of the leader.
-fn with_names(text: &str, names: &PartNames) -> String {
-    let ends_word = |letter: char| !letter.is_ascii_alphanumeric();
-    text.split_inclusive(ends_word)
-        .flat_map(|piece| {
-            let (word, rest) = piece.split_at(piece.trim_end_matches(ends_word).len());
-            [names.argument(word), rest]
-        })
-        .collect()
 }
 
 fn of_store(overview: &ClusterOverview) -> Vec<Problem> {

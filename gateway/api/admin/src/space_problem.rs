@@ -2,10 +2,10 @@
 
 use cairn_api::cluster::{Cluster, ClusterOverview, Disk};
 use cairn_api::names::PartNames;
-use cairn_api::states::DiskTrouble;
-use cairn_api::status::{Problem, ProblemKind, Severity};
+use cairn_api::states::{DiskTrouble, RepairCause};
+use cairn_api::status::{Problem, ProblemKind, Severity, sentence};
 use cairn_placement::amounts::size;
-use cairn_service::cluster::{ClusterInfo, RepairInfo};
+use cairn_service::cluster::ClusterInfo;
 
 use crate::space;
 use crate::state::AdminState;
@@ -36,10 +36,16 @@ fn low_disks(cluster: &Cluster) -> Vec<(u64, u64, &Disk)> {
         .collect()
 }
 
-/// Reports the disks that are almost full. [`name_largest_holder`] completes the problem.
+/// Reports the disks that are almost full, and metadata without room. [`name_largest_holder`] completes the problem.
 pub(crate) fn of_free_space(overview: &ClusterOverview, names: &PartNames) -> Option<Problem> {
     let low = low_disks(&overview.cluster);
-    let &(free, total, disk) = low.iter().min_by_key(|(free, ..)| *free)?;
+    let repair = overview.cluster.repair.iter();
+    let metadata = repair.flat_map(|one| &one.warning_details).find(|one| {
+        [RepairCause::MetadataFull, RepairCause::MetadataNearlyFull].contains(&one.cause)
+    });
+    let Some(&(free, total, disk)) = low.iter().min_by_key(|(free, ..)| *free) else {
+        return Some(ProblemKind::Space.warning(Severity::Warning, &metadata?.text));
+    };
     let others = match low.len() - 1 {
         0 => String::new(),
         more => format!(" and {more} more"),
@@ -55,16 +61,14 @@ pub(crate) fn of_free_space(overview: &ClusterOverview, names: &PartNames) -> Op
         Severity::Warning
     };
     let title = format!("Low on free space: {}{others}", names.get(&disk.id));
-    let mut warnings = overview
-        .cluster
-        .repair
-        .iter()
-        .flat_map(|repair| &repair.warnings);
-    // The open segments of a filled disk still have space, which no object can use without its metadata.
-    let left = if warnings.any(|warning| warning == RepairInfo::METADATA_FULL) {
-        "A disk with the metadata is full, so no space is left".to_owned()
-    } else {
-        format!("{} of {} is left", size(free), size(total))
+    let left = format!("{} of {} is left", size(free), size(total));
+    let left = match metadata {
+        // The open segments of a filled disk still have space, which no object can use without its metadata.
+        Some(warning) if warning.cause == RepairCause::MetadataFull => {
+            "A disk with the metadata is full, so no space is left".to_owned()
+        }
+        Some(warning) => format!("{} {left}", sentence(&warning.text)),
+        None => left,
     };
     let text = format!(
         "{left} for uploads, which cannot use the reserve (--keep-free). To add space, {growth}. `cairn admin space` shows what holds the space."
@@ -82,7 +86,7 @@ pub(crate) async fn name_largest_holder(
     let low = low_disks(cluster);
     let Some(problem) = problems
         .iter_mut()
-        .find(|problem| problem.kind == ProblemKind::Space)
+        .find(|problem| problem.kind == ProblemKind::Space && !low.is_empty())
     else {
         return;
     };

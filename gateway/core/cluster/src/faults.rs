@@ -1,7 +1,7 @@
 //! The faulty parts that the processes have reported, each with its machine.
 
 use cairn_api::cluster::ClusterFault;
-use cairn_api::states::ClusterFaultKind;
+use cairn_api::states::{ClusterFaultKind, FaultCause};
 use cairn_wire::metadata as wire;
 use cairn_world::FaultKind;
 
@@ -51,6 +51,7 @@ fn describe(node: u64, members: &[wire::Node], fault: &wire::Fault) -> ClusterFa
         node: format!("{node:016x}"),
         address: address.unwrap_or_default(),
         kind,
+        cause: (!fault.cause.is_empty()).then(|| FaultCause::named(&fault.cause)),
         part: fault.part.clone(),
         problem: fault.problem.clone(),
         remedy: fault.remedy.clone(),
@@ -106,6 +107,7 @@ mod tests {
             part: part.to_owned(),
             problem: "it hangs".to_owned(),
             remedy: "Check it".to_owned(),
+            ..Default::default()
         };
         let status = wire::StatusAnswer {
             health: vec![wire::NodeHealth {
@@ -141,6 +143,12 @@ mod tests {
             (FaultKind::Credentials, ClusterFaultKind::Credentials),
         ] {
             assert_eq!(ClusterFaultKind::named(reported.name()), known);
+        }
+        for (reported, known) in [
+            (FaultKind::MetadataCopy, FaultCause::MissingCopy),
+            (FaultKind::MetadataSpace, FaultCause::LowSpace),
+        ] {
+            assert_eq!(FaultCause::named(reported.cause()), known);
         }
     }
 
@@ -181,6 +189,7 @@ mod tests {
                 part: "/mnt/d3".to_owned(),
                 problem: "it hangs".to_owned(),
                 remedy: "Wait".to_owned(),
+                ..Default::default()
             }],
             ..Default::default()
         };

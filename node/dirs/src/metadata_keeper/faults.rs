@@ -147,7 +147,10 @@ fn of_source(rounds: &Rounds<'_>, mirror: &OpenMirror) -> Option<Fault> {
     };
     let remedy = "Free some space on this file system. No restart is needed";
     let problem = format!("the disk is nearly full, so {effect}");
-    Some(fault(dir, problem, remedy.to_owned()))
+    Some(Fault {
+        kind: FaultKind::MetadataSpace,
+        ..fault(dir, problem, remedy.to_owned())
+    })
 }
 
 /// The fault of a slow directory whose copy the server cannot do without.
@@ -201,7 +204,10 @@ fn without_copy(place: &Place, state: &CopyState, copies: usize, wanted: usize) 
         ),
     };
     let problem = no_copy(place.kind, &other_copies(copies, wanted), &cause);
-    Some(fault(&place.dir, problem, remedy))
+    Some(Fault {
+        kind: FaultKind::MetadataCopy,
+        ..fault(&place.dir, problem, remedy)
+    })
 }
 
 fn no_copy(kind: PlaceKind, others: &str, cause: &str) -> String {

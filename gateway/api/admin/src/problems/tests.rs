@@ -72,14 +72,19 @@ fn kinds(problems: &[Problem]) -> Vec<(ProblemKind, Severity)> {
         .collect()
 }
 
-fn fault(kind: &str, problem: &str) -> Value {
-    json!({"node": "n0", "address": "", "kind": kind, "part": "/mnt/3", "problem": problem, "remedy": "Mount the disk", "warning": ""})
+fn fault(kind: &str, (cause, problem): (Option<&str>, &str)) -> Value {
+    json!({"node": "n0", "address": "", "kind": kind, "cause": cause, "part": "/mnt/3", "problem": problem, "remedy": "Mount the disk", "warning": ""})
 }
 
-fn repair(warnings: &[&str]) -> Value {
-    let warnings = warnings.iter().map(|text| (*text).to_owned()).collect();
+/// The text is the same for all causes, so nothing can be decided by it.
+fn repair(cause: RepairCause, disk: Option<&str>) -> Value {
+    let warning = RepairWarning {
+        cause,
+        disk: disk.map(str::to_owned),
+        text: "No slot can move to d7".to_owned(),
+    };
     json!(Repair {
-        warnings,
+        warning_details: vec![warning],
         moving_slots: 1,
         ..Repair::default()
     })
@@ -87,15 +92,18 @@ fn repair(warnings: &[&str]) -> Value {
 
 #[test]
 fn the_faults_of_one_directory_make_one_problem() {
-    let no_copy = "this directory has no copy of the metadata, which is in 2 of 3 directories: it is not mounted";
-    let out_of_service = "this voter does not count";
-    let after = |ready: bool, leaving: Option<&str>, metadata: &str| {
+    let no_copy = (
+        Some("missing-copy"),
+        "the metadata is in 2 of 3 directories",
+    );
+    let out_of_service = (None, "this voter does not count");
+    let after = |ready: bool, leaving: Option<&str>, metadata| {
         problems_after(|store| {
             store["disks"][3]["ready"] = json!(ready);
             store["disks"][3]["leaving"] = json!(leaving);
             store["faults"] = json!([
                 fault("metadata-disk", metadata),
-                fault("shard-disk", "it hangs")
+                fault("shard-disk", (None, "it hangs"))
             ]);
         })
     };
@@ -120,6 +128,21 @@ fn the_faults_of_one_directory_make_one_problem() {
         kinds(&after(false, Some("lost"), out_of_service)),
         [faulty, lost]
     );
+}
+
+#[test]
+fn a_failed_ssd_is_one_problem_that_blames_no_data_disk() {
+    let found = problems_after(|store| {
+        store["faults"] = json!([
+            fault("metadata-disk", (Some("missing-copy"), "no --metadata-dir")),
+            fault("shard-disk", (None, "no --index-dir"))
+        ]);
+        (0..2).for_each(|fault| store["faults"][fault]["part"] = json!("/mnt/ssd"));
+    });
+    assert_eq!(commands(&found), ["-"]);
+    let Problem { title, text, .. } = &found[0];
+    assert!(title.contains("/mnt/ssd"), "{title}");
+    assert!(text.contains("--index-dir") && text.contains("--metadata-dir"));
 }
 
 #[test]
@@ -151,19 +174,23 @@ fn a_lost_machine_stands_for_its_disks() {
 
 #[test]
 fn a_move_raises_an_alarm_only_if_something_holds_it_up() {
-    let after = |warning: &str| {
-        kinds(&problems_after(|store| {
-            store["repair"] = repair(&[warning])
-        }))
-    };
-    assert_eq!(after(MOVES_AWAIT_UPLOADS), []);
+    let after = |cause| problems_after(|store| store["repair"] = repair(cause, Some("d7")));
+    assert_eq!(after(RepairCause::AwaitsUploads), []);
+    for (cause, kind, severity) in [
+        (
+            RepairCause::DiskSizesUnknown,
+            ProblemKind::DataMovement,
+            Notice,
+        ),
+        (RepairCause::Other, ProblemKind::Repair, Warning),
+        (RepairCause::Unreadable, ProblemKind::Repair, Critical),
+        (RepairCause::MetadataNearlyFull, ProblemKind::Space, Warning),
+    ] {
+        assert_eq!(kinds(&after(cause)), [(kind, severity)]);
+    }
     assert_eq!(
-        after("Nothing is balanced until every disk has reported its size."),
-        [(ProblemKind::DataMovement, Notice)]
-    );
-    assert_eq!(
-        after("A shard could not be rebuilt on disk d7."),
-        [(ProblemKind::Repair, Warning)]
+        after(RepairCause::Other)[0].title,
+        "No slot can move to m0:/mnt/7"
     );
 }
 
@@ -173,7 +200,7 @@ fn problems_that_end_by_themselves_or_need_a_report_advise_no_change() {
         store["nodes"][0]["silent_ms"] = json!(90_000);
         store["nodes"][0]["address"] = json!("m1:9100");
         store["disks"][150]["rollback"] = json!("stale");
-        store["repair"] = repair(&["Disk d150 has gone back in time."]);
+        store["repair"] = repair(RepairCause::Other, Some("d150"));
         store["mark"] = json!({"finished_ms": 1, "took_ms": 1, "rows": 9, "discrepancies": 1});
         store["backups"] = Value::Null;
     });
@@ -201,7 +228,7 @@ fn little_free_space_is_one_problem() {
 fn the_open_segments_of_a_filled_disk_are_no_space_while_the_metadata_is_full() {
     let found = problems_after(|store| {
         store["disks"][3]["condition"] = json!("filled");
-        store["repair"] = repair(&[cairn_service::cluster::RepairInfo::METADATA_FULL]);
+        store["repair"] = repair(RepairCause::MetadataFull, None);
     });
     let is_space = |problem: &&Problem| problem.kind == ProblemKind::Space;
     let text = &found.iter().find(is_space).unwrap().text;

@@ -173,7 +173,10 @@ async fn a_silent_disk_is_emptied_and_stays_a_member() {
     assert_eq!(state.least_spare, None);
     set_away(&fake, 2, false);
     settle(&mut repair, &clock).await;
-    assert!(fake.answer(&clock).obstacles[0].contains("size"));
+    assert_eq!(
+        fake.answer(&clock).obstacle_reports[0].kind(),
+        cairn_wire::metadata::ObstacleKind::DiskSizesUnknown
+    );
     weigh(&fake);
     settle(&mut repair, &clock).await;
     let cluster = fake.with(|state| view(state));
@@ -226,7 +229,10 @@ async fn a_shard_that_only_an_absent_disk_has_is_not_given_up() {
     assert_eq!(fake.with(|state| row(state, 1)).current[1], disk(2));
     let state = fake.answer(&clock);
     assert_eq!(state.least_spare, Some(1));
-    assert!(state.obstacles[0].contains("a source is away"), "{state:?}");
+    assert!(
+        state.obstacle_reports[0].text.contains("a source is away"),
+        "{state:?}"
+    );
 }
 
 #[tokio::test]

@@ -101,7 +101,7 @@ async fn damaged_shards_and_disks_that_are_away_add_up() {
             fake.health.lock().unwrap().insert(id(*name), silent);
         }
         fake.suspect(1);
-        let warnings = || fake.answer(&clock).obstacles.concat();
+        let warnings = || format!("{:?}", fake.answer(&clock).obstacle_reports);
         assert!(warnings().contains("not been verified"));
         settle(&mut fake.repair(&clock), &clock).await;
         assert_eq!(
@@ -186,7 +186,7 @@ fn disks_that_have_not_reported_since_a_restart_are_no_outage() {
             (Some(spare), spare)
         );
         assert_eq!(
-            answer.obstacles.concat().contains("not known yet"),
+            format!("{:?}", answer.obstacle_reports).contains("not known yet"),
             spare == 0
         );
     }
