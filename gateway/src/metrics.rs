@@ -162,7 +162,8 @@ impl Metrics {
         repair::show_capacity(&self.registry, capacity);
         let tolerance = cluster.and_then(|cluster| cluster.tolerance.as_ref());
         repair::show_tolerance(&self.registry, tolerance);
-        repair::show_release(&self.registry, cluster.map(|cluster| cluster.is_unreleased));
+        let is_unreleased = cluster.map(|info| info.cluster.is_unreleased);
+        repair::show_release(&self.registry, is_unreleased);
     }
 
     /// Records that the metadata does not respond.

@@ -4,7 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_service::cluster::{CapacityInfo, REMEDIES, RepairInfo, ToleranceInfo, UnusableReason};
+use cairn_api::cluster::Tolerance;
+use cairn_service::cluster::{CapacityInfo, REMEDIES, RepairInfo, UnusableReason};
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_wire::metadata::RepairAnswer;
 
@@ -39,7 +40,7 @@ fn set_each<const N: usize>(
 }
 
 /// Updates the failures that the store tolerates.
-pub(super) fn show_tolerance(registry: &Registry, tolerance: Option<&ToleranceInfo>) {
+pub(super) fn show_tolerance(registry: &Registry, tolerance: Option<&Tolerance>) {
     let numbers = [
         ("reads", tolerance.and_then(|known| known.reads)),
         ("uploads", tolerance.and_then(|known| known.uploads)),

@@ -12,8 +12,8 @@ mod contents;
 use cairn_api::space::{SpaceHolder, SpaceReport};
 use cairn_api::states::FailingPart;
 use cairn_placement::amounts::size;
-use cairn_service::cluster::{ClusterInfo, DiskInfo, ReportInfo};
-use cairn_wire::metadata::{DiskCondition, DiskUsage};
+use cairn_service::cluster::{ClusterInfo, DiskInfo};
+use cairn_wire::metadata::{DiskCondition, DiskStatus, DiskUsage};
 
 pub use self::contents::ContentSurvey;
 pub(crate) use self::contents::StoreContents;
@@ -63,7 +63,7 @@ pub(crate) fn report(
     holders.extend(disks.holders(cluster, contents, used - stored));
     let in_chunks = total.saturating_sub(contents.inline.total);
     let shared_bytes = chunks.map(|_| in_chunks.saturating_sub(chunk_bytes));
-    let is_filled = |(_, report): &&(_, &ReportInfo)| report.condition == DiskCondition::Filled;
+    let is_filled = |(_, report): &&(_, &DiskStatus)| report.condition() == DiskCondition::Filled;
     let filled = disks.0.iter().filter(is_filled).count();
     let is_one_machine = cluster
         .tolerance
@@ -172,7 +172,7 @@ fn of_contents(contents: &StoreContents, stored: u64) -> Vec<SpaceHolder> {
     ]
 }
 
-struct IncludedDisks<'a>(Vec<(&'a DiskInfo, &'a ReportInfo)>);
+struct IncludedDisks<'a>(Vec<(&'a DiskInfo, &'a DiskStatus)>);
 
 impl IncludedDisks<'_> {
     fn sum(&self, part: fn(DiskUsage) -> u64) -> u64 {
@@ -219,7 +219,7 @@ impl IncludedDisks<'_> {
     fn other_files(&self, cluster: &ClusterInfo) -> SpaceHolder {
         let bytes = self.sum(|usage| usage.other_files);
         let holder = holder("other-files", "other programs' files", bytes);
-        let of_disk = |report: &ReportInfo| report.usage.map(|usage| usage.other_files);
+        let of_disk = |report: &DiskStatus| report.usage.map(|usage| usage.other_files);
         let Some((disk, report)) = self.0.iter().max_by_key(|(_, report)| of_disk(report)) else {
             return holder;
         };
@@ -255,16 +255,13 @@ mod tests {
             leaving: None,
             is_ready: Some(true),
             rollback: wire::Rollback::None,
-            report: Some(ReportInfo {
+            report: Some(DiskStatus {
                 free: 0,
                 total: 1_000 * MIB,
-                usable: None,
                 used: 300 * MIB,
                 usage,
                 directory: format!("/mnt/it's {id}"),
-                detail: String::new(),
-                condition: DiskCondition::Normal,
-                shared_device: None,
+                ..DiskStatus::default()
             }),
         };
         let first = DiskUsage {
@@ -281,11 +278,7 @@ mod tests {
         };
         ClusterInfo {
             disks: vec![disk(1, Some(first)), disk(2, second)],
-            repair: Some(RepairInfo {
-                state,
-                away: Vec::new(),
-                maintenance: Vec::new(),
-            }),
+            repair: Some(RepairInfo { state }),
             ..ClusterInfo::new(
                 &wire::ClusterAnswer::default(),
                 &wire::StatusAnswer::default(),

@@ -1,38 +1,26 @@
 //! Says which program a process runs, from the heartbeats that one metadata replica has received.
 
+use cairn_api::cluster::Build;
+use cairn_api::states::BuildState;
 use cairn_wire::metadata as wire;
 
 use crate::tuning;
 
-/// What is known about the program of a process.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum BuildInfo {
-    /// The process has named its program.
-    Reported {
-        /// The version, such as `0.2.0`.
-        version: String,
-        /// The commit, if the program knows it.
-        commit: Option<String>,
-    },
-    /// The process is not heard. It may come back with any program, so its last one is not shown.
-    Away,
-    /// The process is heard, but its heartbeats name no program.
-    Unknown,
-}
-
-impl BuildInfo {
-    pub(super) fn of(node: u64, status: &wire::StatusAnswer) -> Self {
-        let is_recent =
-            |last: &&wire::NodeBuild| u128::from(last.silent_ms) <= tuning::NODE_SILENT.as_millis();
-        let last = status.builds.iter().find(|last| last.node == node);
-        match last.filter(is_recent).map(|last| &last.build) {
-            None => Self::Away,
-            Some(None) => Self::Unknown,
-            Some(Some(build)) => Self::Reported {
-                version: build.version.clone(),
-                commit: (!build.commit.is_empty()).then(|| build.commit.clone()),
-            },
-        }
+/// A silent process may come back with any program, so its last program is not shown.
+pub(super) fn of(node: u64, status: &wire::StatusAnswer) -> Build {
+    let is_recent =
+        |last: &&wire::NodeBuild| u128::from(last.silent_ms) <= tuning::NODE_SILENT.as_millis();
+    let last = status.builds.iter().find(|last| last.node == node);
+    let (state, name) = match last.filter(is_recent).map(|last| &last.build) {
+        None => (BuildState::Away, None),
+        Some(None) => (BuildState::Unknown, None),
+        Some(Some(name)) => (BuildState::Reported, Some(name)),
+    };
+    let commit = name.map(|name| name.commit.clone());
+    Build {
+        state,
+        version: name.map(|name| name.version.clone()),
+        commit: commit.filter(|commit| !commit.is_empty()),
     }
 }
 
@@ -59,21 +47,27 @@ mod tests {
 
     #[test]
     fn a_process_that_is_heard_is_shown_with_what_it_says() {
-        let reported = |commit: Option<&str>| BuildInfo::Reported {
-            version: "0.2.0".to_owned(),
+        let reported = |commit: Option<&str>| Build {
+            state: BuildState::Reported,
+            version: Some("0.2.0".to_owned()),
             commit: commit.map(str::to_owned),
         };
-        let shown = |commit| BuildInfo::of(NODE, &status(400, commit));
+        let shown = |commit| of(NODE, &status(400, commit));
         assert_eq!(shown(Some("1a2b3c4d")), reported(Some("1a2b3c4d")));
         assert_eq!(shown(Some("")), reported(None));
-        assert_eq!(shown(None), BuildInfo::Unknown);
+        assert_eq!(shown(None).state, BuildState::Unknown);
     }
 
     #[test]
     fn a_process_that_is_not_heard_has_no_version() {
+        let away = Build {
+            state: BuildState::Away,
+            version: None,
+            commit: None,
+        };
         let long_ago = status(60_000, Some("1a2b3c4d"));
-        assert_eq!(BuildInfo::of(NODE, &long_ago), BuildInfo::Away);
+        assert_eq!(of(NODE, &long_ago), away);
         let of_another = status(0, Some("1a2b3c4d"));
-        assert_eq!(BuildInfo::of(NODE + 1, &of_another), BuildInfo::Away);
+        assert_eq!(of(NODE + 1, &of_another), away);
     }
 }

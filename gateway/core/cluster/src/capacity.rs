@@ -7,7 +7,7 @@ use cairn_placement::capacity::{DiskSpace, DiskUse, StoreCapacity, TableShape};
 use cairn_placement::{ShardState, Writable};
 use cairn_wire::metadata as wire;
 
-use super::info::{ClusterInfo, DiskInfo, ReportInfo};
+use super::info::{ClusterInfo, DiskInfo, usable};
 use super::survival::DiskPlaces;
 
 /// The room of the cluster.
@@ -30,7 +30,7 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
     for disk in cluster.table(pool).iter().flat_map(|row| &row.current) {
         *slots.entry(disk).or_default() += 1;
     }
-    let mut sharers: BTreeMap<(u64, &str), Vec<&ReportInfo>> = BTreeMap::new();
+    let mut sharers: BTreeMap<(u64, &str), Vec<&wire::DiskStatus>> = BTreeMap::new();
     for disk in &info.disks {
         if let Some(device) = disk.shared_device() {
             sharers.entry(device).or_default().extend(&disk.report);
@@ -43,7 +43,7 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
                 Some(DomainLevel::Zone) => disk.zone.clone(),
                 Some(DomainLevel::Disk) | None => places.name(disk),
             },
-            state: match (disk.leaving, disk.is_ready) {
+            state: match (&disk.leaving, disk.is_ready) {
                 (Some(_), _) => DiskUse::Leaving,
                 (None, Some(true)) => DiskUse::Serving,
                 (None, _) => DiskUse::Away,
@@ -80,7 +80,7 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
     };
     let is_unmeasured = |disk: &DiskInfo| match &disk.report {
         None => true,
-        Some(report) if disk.is_ready == Some(true) => report.usable.is_none(),
+        Some(report) if disk.is_ready == Some(true) => usable(report).is_none(),
         Some(report) => report.total == 0 && disk.leaving.is_none(),
     };
     let mut room = StoreCapacity::new(&around_filled(disks, cluster.table(pool), table), table);
@@ -94,7 +94,7 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
 }
 
 fn is_filled(disk: &DiskInfo) -> bool {
-    let condition = disk.report.as_ref().map(|report| report.condition);
+    let condition = disk.report.as_ref().map(wire::DiskStatus::condition);
     condition == Some(wire::DiskCondition::Filled)
 }
 
@@ -109,10 +109,8 @@ fn around_filled(
         let Some((space, is_filled)) = disks.get(disk) else {
             return (None, ShardState::Offline);
         };
-        let state = if *is_filled || space.state != DiskUse::Serving {
+        let state = if *is_filled || space.state != DiskUse::Serving || space.free == 0 {
             ShardState::Offline
-        } else if space.free == 0 {
-            ShardState::Missing
         } else {
             ShardState::Stored
         };
@@ -140,10 +138,10 @@ fn around_filled(
 }
 
 /// Fills in the room of a disk. `device` has the reports of all directories of its node on its file system.
-fn measure(space: &mut DiskSpace, report: &ReportInfo, device: &[&ReportInfo]) {
+fn measure(space: &mut DiskSpace, report: &wire::DiskStatus, device: &[&wire::DiskStatus]) {
     let sharers = device.len().max(1) as u64;
     space.total = report.total / sharers;
-    if let Some(usable) = report.usable {
+    if let Some(usable) = usable(report) {
         // A node reports 1 for a disk without room.
         let usable = if usable > 1 { usable } else { 0 };
         let estimate = usable.saturating_sub(report.used);

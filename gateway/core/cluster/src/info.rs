@@ -3,48 +3,24 @@
 //! The members and their partitions come from the state machine. The state of nodes and disks is what the nodes
 //! reported last to one metadata replica.
 
-use cairn_api::cluster::{ClusterFault, MetadataAudit};
-use cairn_api::states::NodeRole;
+use cairn_api::cluster::{Build, Tolerance};
+use cairn_api::states::{DiskLeaving, NodeRole};
 use cairn_boxed::boxed;
 use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
-use super::{BuildInfo, CapacityInfo, RepairInfo, capacity, clock, codings, faults, survival};
-use crate::tolerance::{ToleranceFacts, ToleranceInfo};
+use super::{CapacityInfo, RepairInfo, build, capacity, codings, survival};
+use crate::tolerance::ToleranceFacts;
 use crate::{ClusterControl, tuning};
 
 /// The cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct ClusterInfo {
-    /// The cluster's id.
-    pub id: Vec<u8>,
-    /// The numbers of data and parity shards of a chunk.
-    pub coding: Option<(u32, u32)>,
-    /// The level of the failure domains: disk, node or zone.
-    pub failure_domain: Option<String>,
-    /// The feature level.
-    pub feature_level: u32,
-    /// The number of partitions.
-    pub partitions: usize,
-    /// The number of slots that are moving.
-    pub moving: usize,
-    /// The generation since which deletion is frozen, if it is.
-    pub frozen_since: Option<u32>,
-    /// Whether the store was restored from a complete backup, and waits for `cairn backup release`.
-    pub is_unreleased: bool,
-    /// Whether the store encrypts all new objects.
-    pub encrypts: bool,
-    /// What waits because of the clock, and what the operator can do.
-    pub clock_notice: Option<String>,
-    /// The faulty parts that the running processes report.
-    pub faults: Vec<ClusterFault>,
-    /// The result of the last metadata audit.
-    pub audit: Option<MetadataAudit>,
-    /// The program of a server, which is a whole store in one process and has no nodes.
-    pub server_build: Option<BuildInfo>,
-    /// The resources that such a server uses.
-    pub server_process: Option<wire::ProcessUsage>,
+    /// The members and the partitions.
+    pub cluster: wire::ClusterAnswer,
+    /// The last reports of the nodes.
+    pub status: wire::StatusAnswer,
     /// The nodes.
     pub nodes: Vec<NodeInfo>,
     /// The disks.
@@ -52,7 +28,7 @@ pub struct ClusterInfo {
     /// What the cluster survives. Unknown before it is founded.
     pub survival: Option<Survival>,
     /// The failures that it tolerates now. Only [`ClusterControl::cluster_info`] counts them.
-    pub tolerance: Option<ToleranceInfo>,
+    pub tolerance: Option<Tolerance>,
     /// The protection of the data and the work that is left. [`ClusterInfo::new`] leaves it out.
     pub repair: Option<RepairInfo>,
     /// How much the cluster can hold. Unknown before it is founded.
@@ -71,20 +47,16 @@ pub struct NodeInfo {
     pub roles: Vec<NodeRole>,
     /// Whether it is a voter.
     pub votes: bool,
-    /// Whether it is the leader.
-    pub leads: bool,
     /// The time since its last report in milliseconds, if there was one.
     pub silent_ms: Option<u64>,
     /// Whether it is silent, and another node that is not silent has its address.
     pub is_replaced: bool,
     /// The program that it runs.
-    pub build: BuildInfo,
-    /// The resources that it uses, if a recent heartbeat has reported them.
-    pub process: Option<wire::ProcessUsage>,
+    pub build: Build,
 }
 
 /// A disk.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct DiskInfo {
     /// Its id.
     pub id: Vec<u8>,
@@ -97,47 +69,13 @@ pub struct DiskInfo {
     /// The number of partitions that have a slot on it, or that move one to it.
     pub partitions: usize,
     /// Whether and how it leaves the cluster.
-    pub leaving: Option<Leaving>,
+    pub leaving: Option<DiskLeaving>,
     /// Whether it is in use. Unknown if its node has not reported for a while.
     pub is_ready: Option<bool>,
     /// Whether it or the metadata has gone back in time.
     pub rollback: wire::Rollback,
     /// What its node reported last.
-    pub report: Option<ReportInfo>,
-}
-
-/// How a disk leaves the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Leaving {
-    /// Its partitions are moving to other disks.
-    Moving,
-    /// No partition is left on it.
-    Emptied,
-    /// The operator gave it up. Nothing is read from it.
-    Lost,
-}
-
-/// The last report about a disk.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReportInfo {
-    /// Free bytes.
-    pub free: u64,
-    /// The size of its file system in bytes.
-    pub total: u64,
-    /// The bytes that shards can use. Unknown unless its node has opened it.
-    pub usable: Option<u64>,
-    /// The bytes that shards use of these.
-    pub used: u64,
-    /// What else its file system holds. Unknown if no node reports the disk.
-    pub usage: Option<wire::DiskUsage>,
-    /// Its directory on the node.
-    pub directory: String,
-    /// Why it is not ready.
-    pub detail: String,
-    /// Whether it hangs, or other files have filled it.
-    pub condition: wire::DiskCondition,
-    /// Its device, if the node has another directory on that device.
-    pub shared_device: Option<String>,
+    pub report: Option<wire::DiskStatus>,
 }
 
 impl ClusterControl<'_> {
@@ -182,7 +120,6 @@ impl ClusterInfo {
         repair: Option<wire::RepairAnswer>,
     ) -> Self {
         let class = cluster.classes.first();
-        let coding = class.and_then(|class| class.coding.as_ref());
         let nodes = cluster.nodes.iter();
         let disks = cluster.disks.iter();
         let nodes: Vec<_> = nodes
@@ -197,49 +134,17 @@ impl ClusterInfo {
             survival::of(class, &nodes, &disks, status, repair.as_ref(), codings)
         });
         let mut info = Self {
-            id: cluster.cluster.to_vec(),
-            coding: coding.map(|coding| (coding.data, coding.parity)),
-            failure_domain: class.map(|class| class.domain.clone()),
-            feature_level: cluster.feature_level,
-            partitions: cluster.partitions.len(),
-            moving: cluster.moves.len(),
-            frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
-            is_unreleased: cluster.is_unreleased,
-            encrypts: cluster.safeguards.as_ref().is_some_and(|set| set.encrypts),
-            clock_notice: clock::describe(cluster, status).notice,
-            faults: faults::all(cluster, status),
-            audit: status.mark.as_ref().map(describe_audit),
+            cluster: cluster.clone(),
+            status: status.clone(),
             survival,
             tolerance: None,
-            repair: repair.map(|repair| RepairInfo::new(repair, cluster, &nodes, &disks)),
+            repair: repair.map(|state| RepairInfo { state }),
             capacity: None,
-            server_build: nodes
-                .is_empty()
-                .then(|| BuildInfo::of(status.leader, status)),
-            server_process: if nodes.is_empty() {
-                process_usage(status.leader, status)
-            } else {
-                None
-            },
             nodes,
             disks,
         };
         info.capacity = capacity::of(&info, cluster);
         info
-    }
-}
-
-fn process_usage(node: u64, status: &wire::StatusAnswer) -> Option<wire::ProcessUsage> {
-    let report = status.health.iter().find(|report| report.node == node)?;
-    report.health.as_ref()?.process
-}
-
-fn describe_audit(mark: &wire::MarkStatus) -> MetadataAudit {
-    MetadataAudit {
-        finished_ms: mark.finished_ms,
-        took_ms: mark.took_ms,
-        rows: mark.rows,
-        discrepancies: mark.discrepancies,
     }
 }
 
@@ -262,10 +167,8 @@ impl NodeInfo {
             zone: node.zone.clone(),
             roles: roles.map(|(_, role)| role).collect(),
             votes: status.voters.contains(&node.node),
-            leads: status.leader == node.node,
             silent_ms: report.map(|report| report.silent_ms),
-            build: BuildInfo::of(node.node, status),
-            process: process_usage(node.node, status),
+            build: build::of(node.node, status),
         }
     }
 }
@@ -286,33 +189,27 @@ impl DiskInfo {
             kind: cluster.kind_of(&disk.disk),
             partitions,
             leaving: leaving.map(|leaving| match (leaving.lost, partitions) {
-                (true, _) => Leaving::Lost,
-                (false, 0) => Leaving::Emptied,
-                (false, _) => Leaving::Moving,
+                (true, _) => DiskLeaving::Lost,
+                (false, 0) => DiskLeaving::Emptied,
+                (false, _) => DiskLeaving::Leaving,
             }),
             is_ready: is_ready.flatten(),
             rollback: rollback.map_or(wire::Rollback::None, wire::DiskRollback::state),
-            report: report.map(|report| ReportInfo {
-                free: report.free,
-                total: report.total,
-                // Other files can leave no usable room. Nodes that measure it also report their scrub.
-                usable: (report.usable > 0 || (report.free == 0 && report.scrub.is_some()))
-                    .then_some(report.usable),
-                used: report.used,
-                usage: report.usage,
-                directory: report.directory.clone(),
-                detail: report.detail.clone(),
-                condition: report.condition(),
-                shared_device: Some(report.shared_device.clone())
-                    .filter(|device| !device.is_empty()),
-            }),
+            report: report.cloned(),
         }
     }
 
     /// The node and the device of a disk that shares its device with another one.
     pub(super) fn shared_device(&self) -> Option<(u64, &str)> {
-        Some((self.node, self.report.as_ref()?.shared_device.as_deref()?))
+        let device = self.report.as_ref()?.shared_device.as_str();
+        (!device.is_empty()).then_some((self.node, device))
     }
+}
+
+/// The bytes that shards can use on a disk. Unknown unless its node has opened it.
+pub(super) fn usable(report: &wire::DiskStatus) -> Option<u64> {
+    // Other files can leave no usable room. Nodes that measure it also report their scrub.
+    (report.usable > 0 || (report.free == 0 && report.scrub.is_some())).then_some(report.usable)
 }
 
 /// Returns the number of partitions that have a slot on a disk, or that move one to it.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   info       nodes, disks and coding, with what the nodes reported last
+//!   description  the same for the administration API
 //!   build      which program a process runs
 //!   faults     the faulty parts that the processes report
 //!   member_watch  which members respond, as one process sees it
@@ -29,6 +30,7 @@ mod classes;
 mod clock;
 mod codings;
 mod cors;
+mod description;
 mod faults;
 mod followers;
 mod info;
@@ -56,19 +58,17 @@ pub use cairn_placement::Survival;
 pub use cairn_placement::capacity::UnusableReason;
 use cairn_wire::metadata as wire;
 
-pub use build::BuildInfo;
 pub use capacity::CapacityInfo;
 pub use change_log::KeepChanges;
 pub use classes::ClassCoding;
 pub use codings::{CodingChange, PlannedCoding, awaited};
-pub use info::{ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
+pub use info::{ClusterInfo, DiskInfo, NodeInfo, is_ready};
 pub use leaving::{LeaveDisk, LoseNode};
 pub use member_watch::{MemberState, MemberWatch};
 pub use refusal::{ClusterError, Obstacle};
-pub use repair::{AwayInfo, MaintenanceInfo, REMEDIES, RepairInfo};
+pub use repair::{REMEDIES, RepairInfo};
 pub use repair_settings::{BeginAfter, RepairChange, RepairDeadline, RepairRate};
 pub use space_watch::SpaceWatch;
-pub use tolerance::ToleranceInfo;
 
 /// Shows and changes a cluster through the connections of a gateway.
 #[derive(Clone, Copy, Debug)]

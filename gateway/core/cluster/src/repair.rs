@@ -1,13 +1,17 @@
 //! The state of repair and balancing, with the sentences that the command line and the console show.
 
+use cairn_api::repair::{
+    Maintenance, OfflineDisk, OldCoding, Protection, Repair, RepairSettings, RepairWarning,
+};
+use cairn_api::states::{RebuildState, RepairCause};
 use cairn_boxed::boxed;
 use cairn_model::limits;
-use cairn_objects::S3Error;
+use cairn_objects::{S3Error, Timestamp};
 use cairn_placement::amounts::{duration, rate, size};
 use cairn_wire::metadata as wire;
-use cairn_wire::metadata::Remedy;
+use cairn_wire::metadata::{ObstacleKind, Remedy};
 
-use super::info::{ClusterInfo, DiskInfo, NodeInfo};
+use super::info::ClusterInfo;
 use super::survival::DiskPlaces;
 use crate::ClusterControl;
 
@@ -27,41 +31,10 @@ pub const REMEDIES: [(Remedy, &str); 11] = [
 ];
 
 /// The protection of the data, and the work that is left.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct RepairInfo {
     /// The answer of the leader.
     pub state: wire::RepairAnswer,
-    /// The disks that are lost, have failed or are silent.
-    pub away: Vec<AwayInfo>,
-    /// The nodes that are in maintenance.
-    pub maintenance: Vec<MaintenanceInfo>,
-}
-
-// prost derives no `Eq` for a message with lists of messages, although this one has no floats.
-impl Eq for RepairInfo {}
-
-/// A disk that is away.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AwayInfo {
-    /// What the leader says about it.
-    pub state: wire::AwayDisk,
-    /// Its node, if it is still a member.
-    pub node: Option<u64>,
-    /// Its directory and the address of its node, as far as they are known.
-    pub place: Option<String>,
-    /// The command for a scheme that fits the disks that stay, if the present scheme does not.
-    pub narrowing_command: Option<String>,
-}
-
-/// A node whose disks are not emptied because they are silent.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MaintenanceInfo {
-    /// Its id.
-    pub node: u64,
-    /// Its address. A server has none.
-    pub address: Option<String>,
-    /// The end of the maintenance, in milliseconds since 1970.
-    pub until_ms: u64,
 }
 
 impl ClusterControl<'_> {
@@ -79,22 +52,18 @@ impl ClusterControl<'_> {
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
-    pub async fn repair_info(&self) -> Result<RepairInfo, S3Error> {
+    pub async fn repair_info(&self) -> Result<Repair, S3Error> {
         let cluster = self.read_cluster().await?;
         let state = self.read_repair().await?;
         let info = ClusterInfo::new(&cluster, &self.read_status().await?);
-        Ok(RepairInfo::new(state, &cluster, &info.nodes, &info.disks))
+        Ok(RepairInfo { state }.describe(&info))
     }
 }
 
 impl RepairInfo {
-    pub(super) fn new(
-        state: wire::RepairAnswer,
-        cluster: &wire::ClusterAnswer,
-        nodes: &[NodeInfo],
-        disks: &[DiskInfo],
-    ) -> Self {
-        let narrowing_command = super::codings::narrowing_command(cluster);
+    pub(super) fn describe(&self, info: &ClusterInfo) -> Repair {
+        let (state, nodes, disks) = (&self.state, &info.nodes, &info.disks);
+        let narrowing_command = super::codings::narrowing_command(&info.cluster);
         let places = DiskPlaces::new(nodes);
         let address = |id: u64| {
             let node = nodes.iter().find(|node| node.id == id)?;
@@ -102,72 +71,27 @@ impl RepairInfo {
         };
         let away = state.away.iter().map(|away| {
             let disk = disks.iter().find(|disk| disk.id == away.disk);
-            AwayInfo {
-                state: away.clone(),
-                node: disk.map(|disk| disk.node),
+            let remedy = away.remedy();
+            let named = REMEDIES.into_iter().find(|(known, _)| *known == remedy);
+            OfflineDisk {
+                disk: hex::encode(&away.disk),
+                node: disk.map(|disk| format!("{:016x}", disk.node)),
                 place: disk.and_then(|disk| places.of(disk).or_else(|| address(disk.node))),
-                narrowing_command: narrowing_command.clone(),
+                lost: away.lost,
+                away_seconds: away.away_ms / 1_000,
+                remedy: named.map_or(RebuildState::Unknown, |(_, name)| RebuildState::named(name)),
+                begins_in_seconds: (remedy == Remedy::Waiting).then(|| seconds(away.begins_in_ms)),
+                lacking_bytes: (remedy == Remedy::NoRoom).then_some(away.lacking),
+                explanation: explanation(away, narrowing_command.as_deref()),
             }
         });
-        let maintenance = state.maintenance.iter().map(|one| MaintenanceInfo {
-            node: one.node,
+        let maintenance = state.maintenance.iter().map(|one| Maintenance {
+            node: format!("{:016x}", one.node),
             address: address(one.node),
-            until_ms: one.until_ms,
+            until: Timestamp::from_millis(one.until_ms).to_iso8601(),
+            seconds_left: seconds(one.until_ms.saturating_sub(state.time_ms)),
         });
-        Self {
-            away: away.collect(),
-            maintenance: maintenance.collect(),
-            state,
-        }
-    }
-
-    /// What an operator has chosen.
-    #[must_use]
-    pub fn settings(&self) -> wire::RepairSettings {
-        self.state.settings.unwrap_or_default()
-    }
-
-    /// How long a disk may be silent before it is emptied, in milliseconds. `None` stands for never.
-    #[must_use]
-    pub fn begin_after_ms(&self) -> Option<u64> {
-        match self.settings().begin_after_ms {
-            0 => Some(limits::REPAIR_BEGIN_AFTER_MS_DEFAULT),
-            u64::MAX => None,
-            chosen => Some(chosen),
-        }
-    }
-
-    /// The bytes to go, the rate and the expected end in one line. `None` if there is no work.
-    #[must_use]
-    pub fn progress(&self) -> Option<String> {
-        let state = &self.state;
-        if state.counting {
-            let has_work = state.moving_slots > 0 || !state.away.is_empty();
-            let unknown = "the bytes to go are not known yet, because the chunks are being counted";
-            return has_work.then(|| unknown.to_owned());
-        }
-        let paused = if state.paused { " (paused)" } else { "" };
-        let balancing = format!("to balance{paused}");
-        let recoding = format!("to recode{paused}");
-        let kinds = [
-            (state.repair_bytes, "to rebuild"),
-            (state.balance_bytes, balancing.as_str()),
-            (Self::recoding_bytes(state), recoding.as_str()),
-            (state.waiting_bytes, "waiting for disks that are away"),
-        ];
-        let kinds = kinds.into_iter().filter(|(bytes, _)| *bytes > 0);
-        let kinds = kinds.map(|(bytes, kind)| format!("{} {kind}", size(bytes)));
-        let mut parts: Vec<String> = kinds.collect();
-        if state.repair_bytes > 0
-            || (state.balance_bytes + Self::recoding_bytes(state) > 0 && !state.paused)
-        {
-            parts.push(rate(state.rate));
-            parts.push(self.end());
-        }
-        if state.recoding.as_ref().is_some_and(|one| one.is_searching) {
-            parts.push("searching the objects for data to recode".to_owned());
-        }
-        (!parts.is_empty()).then(|| parts.join(", "))
+        describe(state, away.collect(), maintenance.collect())
     }
 
     /// The bytes of shards that a change of a coding has yet to write.
@@ -195,67 +119,13 @@ impl RepairInfo {
         state.unverified_chunks.map(|_| Self::lost(state).bytes)
     }
 
-    /// Says which data cannot be read, and what to do.
-    fn unreadable(&self) -> impl Iterator<Item = String> {
-        let state = &self.state;
-        let lost = Self::lost(state);
-        let is_blocking = state.moving_slots > 0 || Self::recoding_bytes(state) > 0;
-        let blocked = if is_blocking {
-            ". Until then, they can hold up re-encoding and the removal of disks and nodes"
-        } else {
-            ""
-        };
-        let loss = (lost.chunks > 0).then(|| {
-            format!(
-                "{} of data is LOST, and waiting cannot bring it back. `cairn admin lost` lists the affected objects. \
-                 Upload them again, or delete them{blocked}",
-                size(lost.bytes)
-            )
-        });
-        let others = state.protection.iter();
-        let others = others.filter(|data| data.spare < 0 && !data.is_lost);
-        let bytes: u64 = others.map(|data| data.bytes).sum();
-        let is_offline = state.away.iter().any(|disk| !disk.lost);
-        let outage = (bytes > 0 && is_offline).then(|| {
-            format!(
-                "{} of data is unavailable while disks are offline. Bring them back",
-                size(bytes)
-            )
-        });
-        loss.into_iter().chain(outage)
-    }
-
-    fn end(&self) -> String {
-        let time = |ms: u64| duration(ms.div_ceil(1_000));
-        match (self.state.repair_ends_in_ms, self.state.all_ends_in_ms) {
-            (Some(repair), Some(all)) if self.state.balance_bytes > 0 => {
-                let repair = time(repair);
-                format!("rebuilt in about {repair}, balanced in about {}", time(all))
-            }
-            (Some(repair), _) => format!("rebuilt in about {}", time(repair)),
-            (None, Some(all)) => format!("ends in about {}", time(all)),
-            (None, None) => "the end is not known yet".to_owned(),
-        }
-    }
-
-    /// Data that cannot be read, metadata without room, a deadline that cannot be met, and what holds the work up.
-    #[must_use]
-    pub fn warnings(&self) -> Vec<String> {
-        let missed = self.state.misses_deadline.then(|| self.missed_deadline());
-        let obstacles = self.state.obstacles.iter().cloned();
-        let full = Self::metadata_full(&self.state).map(str::to_owned);
-        let all = self.unreadable().chain(full).chain(missed);
-        all.chain(obstacles).collect()
-    }
-
-    /// The warning while the metadata has no room for any object.
-    pub const METADATA_FULL: &str = "a disk with the metadata is full, so all new objects are refused: free space on it, delete objects, or lower --keep-free";
-
     /// Which writes are refused because the metadata has no room, and the remedy.
     #[must_use]
     pub fn metadata_full(state: &wire::RepairAnswer) -> Option<&'static str> {
         if state.refuses_objects {
-            Some(Self::METADATA_FULL)
+            Some(
+                "a disk with the metadata is full, so all new objects are refused: free space on it, delete objects, or lower --keep-free",
+            )
         } else if state.refuses_small_objects {
             Some(
                 "a disk with the metadata is nearly full, so objects of up to 4 KiB are refused: free space on it, delete objects, or lower --keep-free",
@@ -264,81 +134,261 @@ impl RepairInfo {
             None
         }
     }
+}
 
-    fn missed_deadline(&self) -> String {
-        let state = &self.state;
-        let left_ms = self.settings().deadline_ms.saturating_sub(state.time_ms);
-        if left_ms == 0 {
-            return "the deadline has passed, and the work has not ended".to_owned();
+fn seconds(millis: u64) -> u64 {
+    millis.div_ceil(1_000)
+}
+
+fn describe(
+    state: &wire::RepairAnswer,
+    away: Vec<OfflineDisk>,
+    maintenance: Vec<Maintenance>,
+) -> Repair {
+    // While the chunks are being counted, a 0 would claim that there is no work.
+    let counted = |number: u64| (!state.counting).then_some(number);
+    let outdated = state.recoding.iter().flat_map(|work| &work.outdated);
+    let outdated = outdated.map(|old| {
+        let coding = old.coding.unwrap_or_default();
+        OldCoding {
+            coding: format!("{}+{}", coding.data, coding.parity),
+            chunks: old.chunks,
+            bytes: old.bytes,
+            spare: old.spare,
         }
-        let bytes = state
-            .repair_bytes
-            .saturating_add(state.balance_bytes + Self::recoding_bytes(state));
-        format!(
-            "the deadline in {} cannot be met: it needs {}, and the rate is {}",
-            duration(left_ms.div_ceil(1_000)),
-            rate(bytes.saturating_mul(1_000) / left_ms),
-            rate(state.rate)
-        )
+    });
+    let protection = state.protection.iter().map(|data| Protection {
+        spare: data.spare,
+        parity: data.parity,
+        spare_disks: data.spare.saturating_add_unsigned(data.more_disks),
+        lacks_shards: RepairInfo::lacks_shards(data),
+        lost: data.is_lost,
+        chunks: data.chunks,
+        bytes: data.bytes,
+    });
+    let warnings = warnings(state);
+    Repair {
+        counting: state.counting,
+        protection: protection.collect(),
+        least_spare: state.least_spare,
+        degraded_chunks: counted(state.degraded_chunks),
+        lost_bytes: RepairInfo::lost_bytes(state),
+        repair_bytes: counted(state.repair_bytes),
+        waiting_bytes: counted(state.waiting_bytes),
+        balance_bytes: counted(state.balance_bytes),
+        recoding_bytes: counted(RepairInfo::recoding_bytes(state)),
+        recoding: state.recoding.as_ref().is_some_and(|work| {
+            work.is_searching || work.due_chunks > 0 || !work.outdated.is_empty()
+        }),
+        old_codings: outdated.collect(),
+        bytes_per_second: state.rate,
+        limit: (state.limit != 0).then_some(state.limit),
+        repair_seconds_left: state.repair_ends_in_ms.map(seconds),
+        seconds_left: state.all_ends_in_ms.map(seconds),
+        misses_deadline: state.misses_deadline,
+        paused: state.paused,
+        moving_slots: state.moving_slots,
+        planned_slots: state.planned_slots,
+        releasing_slots: state.releasing_slots,
+        away,
+        maintenance,
+        settings: settings(state),
+        progress: progress(state),
+        warnings: warnings.iter().map(|one| one.text.clone()).collect(),
+        warning_details: warnings,
     }
 }
 
-impl AwayInfo {
-    /// The name of the remedy.
-    #[must_use]
-    pub fn remedy(&self) -> &'static str {
-        let mut remedies = REMEDIES.into_iter();
-        let known = remedies.find(|(remedy, _)| *remedy == self.state.remedy());
-        known.map_or("unknown", |(_, name)| name)
+fn settings(state: &wire::RepairAnswer) -> RepairSettings {
+    let settings = state.settings.unwrap_or_default();
+    let deadline = (settings.deadline_ms != 0).then_some(settings.deadline_ms);
+    let left = |deadline: u64| seconds(deadline.saturating_sub(state.time_ms));
+    RepairSettings {
+        rate: (settings.rate != 0).then_some(settings.rate),
+        deadline: deadline.map(|deadline| Timestamp::from_millis(deadline).to_iso8601()),
+        deadline_in_seconds: deadline.map(left),
+        begin_after_seconds: match settings.begin_after_ms {
+            0 => Some(seconds(limits::REPAIR_BEGIN_AFTER_MS_DEFAULT)),
+            u64::MAX => None,
+            chosen => Some(seconds(chosen)),
+        },
     }
+}
 
-    /// What happens to the data of the disk, or why nothing does.
-    #[must_use]
-    pub fn explanation(&self) -> String {
-        let disk = &self.state;
-        let not_rebuilt = |why: &str| format!("its shards are not rebuilt, because {why}");
-        match disk.remedy() {
-            Remedy::Unknown => "this gateway is too old to know what happens to it".to_owned(),
-            Remedy::Waiting if disk.begins_in_ms == 0 => {
-                "the rebuild of its shards on other disks is about to begin".to_owned()
-            }
-            Remedy::Waiting => format!(
-                "its shards are rebuilt on other disks unless it is back in {}",
-                duration(disk.begins_in_ms.div_ceil(1_000))
-            ),
-            Remedy::Emptying => "its shards are being rebuilt on other disks".to_owned(),
-            Remedy::Emptied if disk.lost => {
-                "its shards have been rebuilt, and it is removed soon".to_owned()
-            }
-            Remedy::Emptied => {
-                "its shards have been rebuilt, and it takes slots again when it is back".to_owned()
-            }
-            Remedy::SwitchedOff => not_rebuilt("--begin-after is `never`"),
-            Remedy::Maintenance => not_rebuilt("its node is in maintenance"),
-            Remedy::SeveralDomains => not_rebuilt(
-                "disks of several failure domains are offline. Bring them back, or declare lost those that are gone",
-            ),
-            Remedy::TooFewDomains => not_rebuilt(&format!(
-                "too few other disks or machines are left for the erasure-coding scheme. {}",
-                match &self.narrowing_command {
-                    // A scheme cannot be changed while a disk is offline.
-                    _ if !disk.lost => "Bring it back, or add a replacement".to_owned(),
-                    Some(command) =>
-                        format!("Add a replacement, or set a narrower scheme with `{command}`"),
-                    None => "Add a replacement".to_owned(),
-                }
-            )),
-            Remedy::NoRoom => not_rebuilt(&format!(
-                "the other disks lack {}. Add disks, or delete data",
-                size(disk.lacking)
-            )),
-            Remedy::Restore => not_rebuilt(
-                "the check after a restore has not ended. If its node is gone or was emptied, run `cairn admin node lost NODE`",
-            ),
-            Remedy::OldLevel => not_rebuilt(
-                "the cluster is below feature level 12. Finish the upgrade, or declare the disk lost",
-            ),
+/// Data that cannot be read, metadata without room, a deadline that cannot be met, and what holds the work up.
+fn warnings(state: &wire::RepairAnswer) -> Vec<RepairWarning> {
+    let warning = |cause, text| RepairWarning {
+        cause,
+        disk: None,
+        text,
+    };
+    let unreadable = unreadable(state).map(|text| warning(RepairCause::Unreadable, text));
+    let mut all: Vec<_> = unreadable.collect();
+    let space = if state.refuses_objects {
+        RepairCause::MetadataFull
+    } else {
+        RepairCause::MetadataNearlyFull
+    };
+    all.extend(RepairInfo::metadata_full(state).map(|text| warning(space, text.to_owned())));
+    if state.misses_deadline {
+        all.push(warning(RepairCause::Other, missed_deadline(state)));
+    }
+    all.extend(state.obstacle_reports.iter().map(|report| RepairWarning {
+        cause: match report.kind() {
+            ObstacleKind::NoPlacement => RepairCause::NoPlacement,
+            ObstacleKind::AwaitsUploads => RepairCause::AwaitsUploads,
+            ObstacleKind::DiskSizesUnknown => RepairCause::DiskSizesUnknown,
+            ObstacleKind::AwaitsRestoreCheck => RepairCause::AwaitsRestoreCheck,
+            ObstacleKind::Other => RepairCause::Other,
+        },
+        disk: (!report.disk.is_empty()).then(|| report.disk.clone()),
+        text: report.text.clone(),
+    }));
+    // A leader of 0.5.0 sends only the sentences.
+    if state.obstacle_reports.is_empty() {
+        let texts = state.obstacles.iter().cloned();
+        all.extend(texts.map(|text| warning(RepairCause::Other, text)));
+    }
+    all
+}
+
+/// The bytes to go, the rate and the expected end in one line. `None` if there is no work.
+fn progress(state: &wire::RepairAnswer) -> Option<String> {
+    if state.counting {
+        let has_work = state.moving_slots > 0 || !state.away.is_empty();
+        let unknown = "the bytes to go are not known yet, because the chunks are being counted";
+        return has_work.then(|| unknown.to_owned());
+    }
+    let paused = if state.paused { " (paused)" } else { "" };
+    let balancing = format!("to balance{paused}");
+    let recoding = format!("to recode{paused}");
+    let kinds = [
+        (state.repair_bytes, "to rebuild"),
+        (state.balance_bytes, balancing.as_str()),
+        (RepairInfo::recoding_bytes(state), recoding.as_str()),
+        (state.waiting_bytes, "waiting for disks that are away"),
+    ];
+    let kinds = kinds.into_iter().filter(|(bytes, _)| *bytes > 0);
+    let kinds = kinds.map(|(bytes, kind)| format!("{} {kind}", size(bytes)));
+    let mut parts: Vec<String> = kinds.collect();
+    if state.repair_bytes > 0
+        || (state.balance_bytes + RepairInfo::recoding_bytes(state) > 0 && !state.paused)
+    {
+        parts.push(rate(state.rate));
+        parts.push(end(state));
+    }
+    if state.recoding.as_ref().is_some_and(|one| one.is_searching) {
+        parts.push("searching the objects for data to recode".to_owned());
+    }
+    (!parts.is_empty()).then(|| parts.join(", "))
+}
+
+/// Says which data cannot be read, and what to do.
+fn unreadable(state: &wire::RepairAnswer) -> impl Iterator<Item = String> {
+    let lost = RepairInfo::lost(state);
+    let is_blocking = state.moving_slots > 0 || RepairInfo::recoding_bytes(state) > 0;
+    let blocked = if is_blocking {
+        ". Until then, they can hold up re-encoding and the removal of disks and nodes"
+    } else {
+        ""
+    };
+    let loss = (lost.chunks > 0).then(|| {
+        format!(
+            "{} of data is LOST, and waiting cannot bring it back. `cairn admin lost` lists the affected objects. \
+             Upload them again, or delete them{blocked}",
+            size(lost.bytes)
+        )
+    });
+    let others = state.protection.iter();
+    let others = others.filter(|data| data.spare < 0 && !data.is_lost);
+    let bytes: u64 = others.map(|data| data.bytes).sum();
+    let is_offline = state.away.iter().any(|disk| !disk.lost);
+    let outage = (bytes > 0 && is_offline).then(|| {
+        format!(
+            "{} of data is unavailable while disks are offline. Bring them back",
+            size(bytes)
+        )
+    });
+    loss.into_iter().chain(outage)
+}
+
+fn end(state: &wire::RepairAnswer) -> String {
+    let time = |ms: u64| duration(ms.div_ceil(1_000));
+    match (state.repair_ends_in_ms, state.all_ends_in_ms) {
+        (Some(repair), Some(all)) if state.balance_bytes > 0 => {
+            let repair = time(repair);
+            format!("rebuilt in about {repair}, balanced in about {}", time(all))
         }
+        (Some(repair), _) => format!("rebuilt in about {}", time(repair)),
+        (None, Some(all)) => format!("ends in about {}", time(all)),
+        (None, None) => "the end is not known yet".to_owned(),
+    }
+}
+
+fn missed_deadline(state: &wire::RepairAnswer) -> String {
+    let left_ms = state
+        .settings
+        .unwrap_or_default()
+        .deadline_ms
+        .saturating_sub(state.time_ms);
+    if left_ms == 0 {
+        return "the deadline has passed, and the work has not ended".to_owned();
+    }
+    let bytes = state
+        .repair_bytes
+        .saturating_add(state.balance_bytes + RepairInfo::recoding_bytes(state));
+    format!(
+        "the deadline in {} cannot be met: it needs {}, and the rate is {}",
+        duration(left_ms.div_ceil(1_000)),
+        rate(bytes.saturating_mul(1_000) / left_ms),
+        rate(state.rate)
+    )
+}
+
+/// What happens to the data of the disk, or why nothing does.
+fn explanation(disk: &wire::AwayDisk, narrowing_command: Option<&str>) -> String {
+    let not_rebuilt = |why: &str| format!("its shards are not rebuilt, because {why}");
+    match disk.remedy() {
+        Remedy::Unknown => "this gateway is too old to know what happens to it".to_owned(),
+        Remedy::Waiting if disk.begins_in_ms == 0 => {
+            "the rebuild of its shards on other disks is about to begin".to_owned()
+        }
+        Remedy::Waiting => format!(
+            "its shards are rebuilt on other disks unless it is back in {}",
+            duration(disk.begins_in_ms.div_ceil(1_000))
+        ),
+        Remedy::Emptying => "its shards are being rebuilt on other disks".to_owned(),
+        Remedy::Emptied if disk.lost => {
+            "its shards have been rebuilt, and it is removed soon".to_owned()
+        }
+        Remedy::Emptied => {
+            "its shards have been rebuilt, and it takes slots again when it is back".to_owned()
+        }
+        Remedy::SwitchedOff => not_rebuilt("--begin-after is `never`"),
+        Remedy::Maintenance => not_rebuilt("its node is in maintenance"),
+        Remedy::SeveralDomains => not_rebuilt(
+            "disks of several failure domains are offline. Bring them back, or declare lost those that are gone",
+        ),
+        Remedy::TooFewDomains => not_rebuilt(&format!(
+            "too few other disks or machines are left for the erasure-coding scheme. {}",
+            match narrowing_command {
+                // A scheme cannot be changed while a disk is offline.
+                _ if !disk.lost => "Bring it back, or add a replacement".to_owned(),
+                Some(command) =>
+                    format!("Add a replacement, or set a narrower scheme with `{command}`"),
+                None => "Add a replacement".to_owned(),
+            }
+        )),
+        Remedy::NoRoom => not_rebuilt(&format!(
+            "the other disks lack {}. Add disks, or delete data",
+            size(disk.lacking)
+        )),
+        Remedy::Restore => not_rebuilt(
+            "the check after a restore has not ended. If its node is gone or was emptied, run `cairn admin node lost NODE`",
+        ),
+        Remedy::OldLevel => not_rebuilt(
+            "the cluster is below feature level 12. Finish the upgrade, or declare the disk lost",
+        ),
     }
 }
 
@@ -346,8 +396,12 @@ impl AwayInfo {
 mod tests {
     use super::*;
 
-    fn info(state: wire::RepairAnswer) -> RepairInfo {
-        RepairInfo::new(state, &wire::ClusterAnswer::default(), &[], &[])
+    fn info(state: wire::RepairAnswer) -> Repair {
+        let empty = ClusterInfo::new(
+            &wire::ClusterAnswer::default(),
+            &wire::StatusAnswer::default(),
+        );
+        RepairInfo { state }.describe(&empty)
     }
 
     fn working() -> wire::RepairAnswer {
@@ -362,15 +416,15 @@ mod tests {
 
     #[test]
     fn the_progress_has_bytes_rate_and_end_while_there_is_work() {
-        assert_eq!(info(wire::RepairAnswer::default()).progress(), None);
-        let line = info(working()).progress().unwrap();
+        assert_eq!(info(wire::RepairAnswer::default()).progress, None);
+        let line = info(working()).progress.unwrap();
         assert_eq!(line, "3 GiB to rebuild, 200 MB/s, rebuilt in about 17s");
         let both = info(wire::RepairAnswer {
             balance_bytes: 9 << 30,
             all_ends_in_ms: Some(64_000),
             ..working()
         });
-        let line = both.progress().unwrap();
+        let line = both.progress.unwrap();
         assert!(line.contains("9 GiB to balance"), "{line}");
         assert!(line.ends_with("balanced in about 1m4s"), "{line}");
     }
@@ -384,7 +438,7 @@ mod tests {
             ..Default::default()
         });
         let line = "2 MiB to balance (paused), 1 MiB waiting for disks that are away";
-        assert_eq!(idle.progress().unwrap(), line);
+        assert_eq!(idle.progress.unwrap(), line);
     }
 
     #[test]
@@ -394,7 +448,7 @@ mod tests {
             moving_slots: 3,
             ..Default::default()
         });
-        assert!(counting.progress().unwrap().contains("not known yet"));
+        assert!(counting.progress.unwrap().contains("not known yet"));
     }
 
     #[test]
@@ -410,13 +464,13 @@ mod tests {
                 time_ms,
                 ..working()
             };
-            info(state).warnings().join("\n")
+            info(state).warnings.join("\n")
         };
         let early =
             "the deadline in 10s cannot be met: it needs 322.1 MB/s, and the rate is 200 MB/s";
         assert_eq!(at(10_000), early);
         assert!(at(20_000).starts_with("the deadline has passed"));
-        assert!(info(working()).warnings().is_empty());
+        assert!(info(working()).warnings.is_empty());
     }
 
     #[test]
@@ -434,7 +488,7 @@ mod tests {
                 away: vec![wire::AwayDisk::default()],
                 ..Default::default()
             };
-            info(state).warnings().concat()
+            info(state).warnings.concat()
         };
         assert!(warning(true).contains("`cairn admin lost`") && !warning(true).contains("offline"));
         assert!(warning(false).starts_with("1 MiB of data is unavailable"));
@@ -449,15 +503,35 @@ mod tests {
                 remedy: remedy.into(),
                 ..Default::default()
             };
-            let away = AwayInfo {
-                state,
-                node: None,
-                place: None,
-                narrowing_command: None,
+            let state = wire::RepairAnswer {
+                away: vec![state],
+                ..Default::default()
             };
-            assert_eq!(away.remedy(), name);
-            away.explanation()
+            let away = info(state).away.remove(0);
+            assert_eq!(away.remedy.name(), name);
+            away.explanation
         });
         assert_eq!(std::collections::BTreeSet::from(explained).len(), 11);
+    }
+
+    #[test]
+    fn a_sentence_without_a_cause_is_a_plain_warning() {
+        let text = "Nothing is balanced until every disk has reported its size.".to_owned();
+        let causes = |obstacle_reports| {
+            let repair = info(wire::RepairAnswer {
+                obstacles: vec![text.clone()],
+                obstacle_reports,
+                ..Default::default()
+            });
+            assert_eq!(repair.warnings, [text.as_str()]);
+            Vec::from_iter(repair.warning_details.into_iter().map(|one| one.cause))
+        };
+        assert_eq!(causes(Vec::new()), [RepairCause::Other]);
+        let report = wire::ObstacleReport {
+            kind: ObstacleKind::DiskSizesUnknown.into(),
+            disk: String::new(),
+            text: text.clone(),
+        };
+        assert_eq!(causes(vec![report]), [RepairCause::DiskSizesUnknown]);
     }
 }

@@ -1,5 +1,6 @@
 //! Changes the pace of the repair, when it begins, and which nodes are in maintenance.
 
+use cairn_api::repair::Repair;
 use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
@@ -7,7 +8,7 @@ use cairn_placement::amounts;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
-use super::{ClusterError, Obstacle, RepairInfo};
+use super::{ClusterError, Obstacle};
 use crate::ClusterControl;
 
 /// The shortest deadline and the shortest maintenance, in milliseconds.
@@ -59,7 +60,7 @@ impl ClusterControl<'_> {
     /// # Errors
     /// `InvalidArgument`, and `ServiceUnavailable`.
     #[boxed]
-    pub async fn change_repair(&self, change: RepairChange) -> Result<RepairInfo, S3Error> {
+    pub async fn change_repair(&self, change: RepairChange) -> Result<Repair, S3Error> {
         let command = Command::PutRepairSettings(change.command()?);
         let session = self.enter().await?;
         session.propose(command).await?;
@@ -75,7 +76,7 @@ impl ClusterControl<'_> {
         &self,
         node: u64,
         seconds: Option<u64>,
-    ) -> Result<RepairInfo, ClusterError> {
+    ) -> Result<Repair, ClusterError> {
         let duration_ms = match seconds {
             Some(seconds) => millis("A maintenance window", seconds, DURATION_MS_MIN)?,
             None => 0,

@@ -72,17 +72,12 @@ pub(super) fn kind(name: &str, kinds: &[DiskKind]) -> ApiResult<DiskKind> {
     })
 }
 
-/// Writes a coding as `k+m`.
-pub(super) fn text(coding: Option<wire::Coding>) -> String {
-    let coding = coding.unwrap_or_default();
-    format!("{}+{}", coding.data, coding.parity)
-}
-
 fn render(class: &str, coding: Option<wire::Coding>, rule: Option<wire::PoolRule>) -> Coding {
+    let coding = coding.unwrap_or_default();
     let rule = rule.unwrap_or_default();
     Coding {
         storage_class: class.to_owned(),
-        coding: text(coding),
+        coding: format!("{}+{}", coding.data, coding.parity),
         failure_domain: rule.domain.clone(),
         shards_per_domain: rule.most_shards(),
         disk_kind: rule.kind().name().to_owned(),

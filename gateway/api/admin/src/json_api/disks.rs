@@ -7,7 +7,7 @@ use cairn_service::cluster::LeaveDisk;
 use cairn_wire::metadata::DiskKind;
 
 use super::call::Call;
-use super::{cluster, codings};
+use super::codings;
 use crate::api_error::{ApiError, ApiResult};
 
 pub(super) async fn set_kind(call: Call<routes::SetDiskKind>) -> ApiResult<Cluster> {
@@ -15,7 +15,7 @@ pub(super) async fn set_kind(call: Call<routes::SetDiskKind>) -> ApiResult<Clust
     let kind = codings::kind(&document.kind, &[DiskKind::Ssd, DiskKind::Hdd])?;
     let disk = parse(&call.route.id)?;
     let cluster = call.service.cluster().set_disk_kind(disk, kind).await?;
-    Ok(cluster::render(&cluster))
+    Ok(cluster.describe())
 }
 
 pub(super) async fn leave(call: Call<routes::LeaveDisk>) -> ApiResult<Cluster> {
@@ -26,19 +26,19 @@ pub(super) async fn leave(call: Call<routes::LeaveDisk>) -> ApiResult<Cluster> {
     };
     let disk = parse(&call.route.id)?;
     let cluster = call.service.cluster().leave_disk(disk, leave).await?;
-    Ok(cluster::render(&cluster))
+    Ok(cluster.describe())
 }
 
 pub(super) async fn stay(call: Call<routes::KeepDisk>) -> ApiResult<Cluster> {
     let disk = parse(&call.route.id)?;
     let cluster = call.service.cluster().keep_disk(disk).await?;
-    Ok(cluster::render(&cluster))
+    Ok(cluster.describe())
 }
 
 pub(super) async fn remove(call: Call<routes::RemoveDisk>) -> ApiResult<Cluster> {
     let disk = parse(&call.route.id)?;
     let cluster = call.service.cluster().remove_disk(disk).await?;
-    Ok(cluster::render(&cluster))
+    Ok(cluster.describe())
 }
 
 fn parse(id: &str) -> ApiResult<DiskId> {

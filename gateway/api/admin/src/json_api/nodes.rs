@@ -6,7 +6,6 @@ use cairn_service::cluster::LoseNode;
 use cairn_wire::metadata as wire;
 
 use super::call::Call;
-use super::cluster;
 use crate::api_error::{ApiError, ApiResult};
 
 pub(super) async fn lose(call: Call<routes::LoseNode>) -> ApiResult<Cluster> {
@@ -14,13 +13,13 @@ pub(super) async fn lose(call: Call<routes::LoseNode>) -> ApiResult<Cluster> {
     let control = call.service.cluster();
     let node = parse(&call.route.id)?;
     let cluster = control.lose_node(node, LoseNode { force }).await?;
-    Ok(cluster::render(&cluster))
+    Ok(cluster.describe())
 }
 
 pub(super) async fn remove(call: Call<routes::RemoveNode>) -> ApiResult<Cluster> {
     let node = parse(&call.route.id)?;
     let cluster = call.service.cluster().remove_node(node).await?;
-    Ok(cluster::render(&cluster))
+    Ok(cluster.describe())
 }
 
 pub(super) async fn check_stop(call: Call<routes::CheckNodeStop>) -> ApiResult<StopCheck> {

@@ -6,7 +6,7 @@ use cairn_identity::users::ROOT;
 use cairn_model::quota::QuotaHolder;
 use cairn_policy::Resource;
 use cairn_s3::{S3Error, Timestamp};
-use cairn_service::cluster::{BuildInfo, ClusterInfo, DiskInfo, NodeInfo};
+use cairn_service::cluster::{ClusterInfo, DiskInfo, NodeInfo};
 use serde_json::{Value, json};
 
 use super::ask::{Ask, Reply};
@@ -86,11 +86,8 @@ fn server(
     if let (Some(uptime), Some(members)) = (uptime, shown.as_object_mut()) {
         members.insert("uptime".to_owned(), json!(uptime));
     }
-    let version = match node.map(|node| &node.build) {
-        None => Some(env!("CARGO_PKG_VERSION")),
-        Some(BuildInfo::Reported { version, .. }) => Some(version.as_str()),
-        Some(_) => None,
-    };
+    let own = Some(env!("CARGO_PKG_VERSION"));
+    let version = node.map_or(own, |node| node.build.version.as_deref());
     if let (Some(version), Some(members)) = (version, shown.as_object_mut()) {
         members.insert("version".to_owned(), json!(version));
     }
@@ -98,7 +95,9 @@ fn server(
 }
 
 fn render(cluster: &ClusterInfo, totals: &Totals, host: &str, uptime: u64) -> Value {
-    let (data, parity) = cluster.coding.unwrap_or((1, 0));
+    let class = cluster.cluster.classes.first();
+    let coding = class.and_then(|class| class.coding);
+    let (data, parity) = coding.map_or((1, 0), |coding| (coding.data, coding.parity));
     let width = usize::try_from(data + parity).unwrap_or(1).max(1);
     let disks: Vec<(u64, Value)> = cluster
         .disks
@@ -129,7 +128,7 @@ fn render(cluster: &ClusterInfo, totals: &Totals, host: &str, uptime: u64) -> Va
         .count();
     json!({
         "mode": "online",
-        "deploymentID": hex::encode(&cluster.id),
+        "deploymentID": hex::encode(&cluster.cluster.cluster),
         "buckets": { "count": totals.buckets },
         "objects": { "count": totals.objects },
         "versions": { "count": totals.versions },
@@ -216,27 +215,26 @@ mod tests {
 
     #[test]
     fn a_node_of_a_cluster_has_the_version_that_it_reports() {
-        let version = |build| {
+        let version = |version| {
+            let build = cairn_api::cluster::Build {
+                state: cairn_api::states::BuildState::Reported,
+                version,
+                commit: None,
+            };
             let node = NodeInfo {
                 id: 1,
                 address: "n1:9100".to_owned(),
                 zone: String::new(),
                 roles: vec![cairn_api::states::NodeRole::Storage],
                 votes: true,
-                leads: false,
                 silent_ms: Some(100),
-                process: None,
                 is_replaced: false,
                 build,
             };
             let shown = server(&node.address, Some(&node), Vec::new(), None);
             shown.get("version").cloned()
         };
-        let reported = BuildInfo::Reported {
-            version: "7.1.0".to_owned(),
-            commit: None,
-        };
-        assert_eq!(version(reported), Some(json!("7.1.0")));
-        assert_eq!(version(BuildInfo::Unknown), None);
+        assert_eq!(version(Some("7.1.0".to_owned())), Some(json!("7.1.0")));
+        assert_eq!(version(None), None);
     }
 }

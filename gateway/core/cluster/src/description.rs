@@ -1,0 +1,142 @@
+//! The cluster as the administration API shows it. This module does no I/O.
+
+use cairn_api::cluster::{
+    Capacity, Cluster, Disk, MetadataAudit, Node, Process, Survival, UnusableSpace,
+};
+use cairn_api::states::{DiskRollback, DiskTrouble, ProcessState};
+use cairn_wire::metadata::{DiskCondition, DiskStatus, Rollback};
+
+use crate::{
+    CapacityInfo, ClusterInfo, DiskInfo, NodeInfo, Survival as SurvivalInfo, build, clock, faults,
+    info,
+};
+
+impl ClusterInfo {
+    /// Writes the names and the sentences, which the metrics and the health checks do not need.
+    #[must_use]
+    pub fn describe(&self) -> Cluster {
+        let (cluster, status) = (&self.cluster, &self.status);
+        let class = cluster.classes.first();
+        let coding = class.and_then(|class| class.coding);
+        let is_single_server = self.nodes.is_empty();
+        Cluster {
+            cluster: hex::encode(&cluster.cluster),
+            coding: coding.map(|coding| format!("{}+{}", coding.data, coding.parity)),
+            failure_domain: class.map(|class| class.domain.clone()),
+            feature_level: cluster.feature_level,
+            partitions: cluster.partitions.len(),
+            moving: cluster.moves.len(),
+            frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
+            restore_unreleased: cluster.is_unreleased,
+            encrypts: cluster.safeguards.as_ref().is_some_and(|set| set.encrypts),
+            clock_notice: clock::describe(cluster, status).notice,
+            faults: faults::all(cluster, status),
+            mark: status.mark.as_ref().map(|mark| MetadataAudit {
+                finished_ms: mark.finished_ms,
+                took_ms: mark.took_ms,
+                rows: mark.rows,
+                discrepancies: mark.discrepancies,
+            }),
+            server_build: is_single_server.then(|| build::of(status.leader, status)),
+            server_process: is_single_server.then(|| self.process(status.leader)),
+            nodes: self.nodes.iter().map(|node| self.node(node)).collect(),
+            disks: self.disks.iter().map(render_disk).collect(),
+            survival: self.survival.as_ref().map(render_survival),
+            tolerance: self.tolerance.clone(),
+            repair: self.repair.as_ref().map(|repair| repair.describe(self)),
+            capacity: self.capacity.as_ref().map(render_capacity),
+        }
+    }
+
+    fn node(&self, node: &NodeInfo) -> Node {
+        Node {
+            id: format!("{:016x}", node.id),
+            address: node.address.clone(),
+            zone: node.zone.clone(),
+            roles: node.roles.clone(),
+            votes: node.votes,
+            leads: self.status.leader == node.id,
+            silent_ms: node.silent_ms,
+            build: Some(node.build.clone()),
+            process: Some(self.process(node.id)),
+        }
+    }
+
+    fn process(&self, node: u64) -> Process {
+        let report = self.status.health.iter().find(|report| report.node == node);
+        let usage = report.and_then(|report| report.health.as_ref()?.process);
+        Process {
+            state: usage.map_or(ProcessState::Unknown, |_| ProcessState::Reported),
+            started_ms: usage.map(|usage| usage.started_ms),
+            cpu_ms: usage.map(|usage| usage.cpu_ms),
+            resident_bytes: usage.map(|usage| usage.resident_bytes),
+            open_files: usage.map(|usage| usage.open_files),
+            open_files_max: usage.map(|usage| usage.open_files_max),
+        }
+    }
+}
+
+fn render_capacity(capacity: &CapacityInfo) -> Capacity {
+    let unusable = capacity.room.unusable.iter().map(|room| UnusableSpace {
+        reason: room.reason.name().to_owned(),
+        bytes: room.bytes,
+        explanation: room.explanation.clone(),
+    });
+    Capacity {
+        disk_bytes: capacity.room.disks,
+        object_bytes: capacity.room.objects,
+        free_bytes: capacity.room.free,
+        estimated: capacity.is_estimate,
+        unusable: unusable.collect(),
+    }
+}
+
+fn render_survival(survival: &SurvivalInfo) -> Survival {
+    Survival {
+        data: survival.data(),
+        metadata: survival.metadata(),
+        losses: survival.losses(),
+        losses_now: survival.losses_now(),
+        missing: survival.missing.clone(),
+        shares_device: !survival.shared.is_empty(),
+        advice: survival.codings.advice.clone(),
+        warnings: survival.warnings(),
+    }
+}
+
+fn render_disk(disk: &DiskInfo) -> Disk {
+    let report = disk.report.as_ref();
+    let text = |field: fn(&DiskStatus) -> &str| {
+        report
+            .map(field)
+            .filter(|text| !text.is_empty())
+            .map(str::to_owned)
+    };
+    Disk {
+        id: hex::encode(&disk.id),
+        node: format!("{:016x}", disk.node),
+        zone: disk.zone.clone(),
+        kind: Some(disk.kind.name().to_owned()),
+        partitions: disk.partitions,
+        leaving: disk.leaving.clone(),
+        ready: disk.is_ready,
+        condition: report.and_then(|report| match report.condition() {
+            DiskCondition::Unresponsive => Some(DiskTrouble::Unresponsive),
+            DiskCondition::Filled => Some(DiskTrouble::Filled),
+            DiskCondition::LeftOut => Some(DiskTrouble::LeftOut),
+            DiskCondition::Normal | DiskCondition::ReadOnly => None,
+        }),
+        rollback: match disk.rollback {
+            Rollback::Stale => Some(DiskRollback::Stale),
+            Rollback::Ahead => Some(DiskRollback::Ahead),
+            Rollback::None | Rollback::Rechecked => None,
+        },
+        free: report.map(|report| report.free),
+        total: report.map(|report| report.total),
+        usable: report.and_then(info::usable),
+        used: report.and_then(|report| info::usable(report).map(|_| report.used)),
+        directory: text(|report| &report.directory),
+        shared_device: text(|report| &report.shared_device),
+        detail: text(|report| &report.detail),
+    }
+}
