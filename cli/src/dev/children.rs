@@ -56,9 +56,6 @@ pub(super) fn stop_signals() -> Result<Stop, Fatal> {
     Ok(stop)
 }
 
-/// Environment variable of tokio: the number of worker threads. By default there is one for each processor.
-const THREADS: &str = "TOKIO_WORKER_THREADS";
-
 /// The running processes.
 #[derive(Debug)]
 pub(super) struct Children {
@@ -121,8 +118,8 @@ impl Children {
             // The parent handles Ctrl-C and stops the children in order.
             .process_group(0);
         let is_node = process.dir.is_some();
-        if is_node && std::env::var_os(THREADS).is_none() {
-            command.env(THREADS, self.threads.to_string());
+        if is_node && std::env::var_os(crate::runtime::THREADS).is_none() {
+            command.env(crate::runtime::THREADS, self.threads.to_string());
         }
         let child = command.spawn().map_err(fail)?;
         self.pids.insert(name.clone(), child.id());

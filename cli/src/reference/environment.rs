@@ -107,7 +107,7 @@ const GROUPS: [Group; 7] = [
             ),
             (
                 "TOKIO_WORKER_THREADS",
-                "Number of worker threads. Defaults to one per CPU.",
+                "Number of worker threads. Defaults to one per CPU, at least two.",
             ),
         ],
     },

@@ -155,7 +155,14 @@ impl Open {
     ) -> Result<(), StoreError> {
         let engine = self.engine.clone();
         let thread = std::thread::Builder::new().name(name.to_owned());
-        self.threads.push(thread.spawn(move || work(&engine))?);
+        // A limit on threads is a shortage. Its own error number also means that a lock is taken, which is no shortage.
+        let shortage = |error| {
+            let text = format!("no thread can be started: {error}");
+            let cause = std::io::Error::from(cairn_world::Errno::NOMEM);
+            StoreError::Inaccessible(ErrorMessage::caused_by(&cause, text))
+        };
+        let started = thread.spawn(move || work(&engine)).map_err(shortage)?;
+        self.threads.push(started);
         Ok(())
     }
 

@@ -11,6 +11,7 @@ pub mod flushes;
 pub mod io_errors;
 pub mod proc_files;
 mod process;
+pub mod runtime;
 pub mod signals;
 mod thread_progress;
 mod time_service;

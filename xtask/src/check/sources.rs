@@ -1,5 +1,5 @@
 //! Limits unsafe code, TLS and the clock of the system to the files that need them, and keeps code from deciding by
-//! the text of an error.
+//! the text of an error. Also keeps servers from starting threads in ways that panic.
 
 use super::violation::Violation;
 use crate::repository::SourceFile;
@@ -54,6 +54,34 @@ const RESERVED: [(&str, &[&str], &str); 5] = [
     ),
 ];
 
+/// The code that a server runs.
+const SERVER: &[&str] = &[
+    "cli/src/runtime.rs",
+    "gateway/",
+    "metadata/",
+    "node/",
+    "shared/",
+    "storage-node/",
+];
+
+/// Parts of the paths below [`SERVER`] that only tests and commands run.
+const NOT_SERVER: &[&str] = &[
+    "test",
+    "shared/store/src/suite/",
+    "node/recovery/src/export",
+];
+
+/// (word that can panic if no thread starts, what the file must use).
+///
+/// Clippy cannot check this, because `#[tokio::test]` and most tests with threads use the same functions.
+const THREAD_STARTS: [(&str, &str); 5] = [
+    ("thread::spawn", "thread::Builder, without thread::spawn"),
+    ("thread::scope", "spawn_scoped"),
+    ("Runtime::new()", "runtime::build, without Runtime::new"),
+    ("new_current_thread", "runtime::build"),
+    ("new_multi_thread", "runtime::build"),
+];
+
 /// The files that read a text which other processes send.
 const READERS_OF_TEXTS: &[&str] = &["shared/rpc/src/shards.rs", "xtask/src/check/sources.rs"];
 
@@ -87,7 +115,30 @@ pub(crate) fn violations(file: &SourceFile) -> Vec<Violation> {
             });
         }
     }
+    found.extend(panicking_thread_starts(file));
     found
+}
+
+fn panicking_thread_starts(file: &SourceFile) -> Vec<Violation> {
+    if !SERVER.iter().any(|path| file.path.starts_with(path))
+        || NOT_SERVER.iter().any(|part| file.path.contains(part))
+    {
+        return Vec::new();
+    }
+    let code = file.text.split("#[cfg(test)]\nmod tests {").next();
+    let code = code.unwrap_or_default();
+    let violation = |(index, line): (usize, &str)| {
+        let is_unsafe = |(word, safe): &(&str, &str)| has_word(line, word) && !code.contains(safe);
+        let (word, safe) = THREAD_STARTS.into_iter().find(is_unsafe)?;
+        Some(Violation {
+            path: file.path.clone(),
+            line: index + 1,
+            rule: RULE,
+            found: format!("`{word}` can abort a server that has reached its limit on threads"),
+            mend: format!("use {safe}"),
+        })
+    };
+    code.lines().enumerate().filter_map(violation).collect()
 }
 
 /// Whether a line compares `why`, the usual name for the text of an error, with a constant.
@@ -141,6 +192,15 @@ mod tests {
         let text = "why == HUNG\nif why != outbound::OUT_OF_REACH {\nwhy != said\nwhy == FetchError::Status(CODE)\n";
         assert_eq!(lines("node/src/process.rs", text), [1, 2]);
         assert!(lines("shared/rpc/src/shards.rs", text).is_empty());
+    }
+
+    #[test]
+    fn refuses_thread_starts_that_panic_in_a_server() {
+        let text = "std::thread::spawn(work);\nBuilder::new_current_thread().build();\n";
+        assert_eq!(lines("node/src/process.rs", text), [1, 2]);
+        assert!(lines("node/src/process/tests.rs", text).is_empty());
+        let safe = "runtime::build(&mut Builder::new_current_thread());\n";
+        assert!(lines("node/src/process.rs", safe).is_empty());
     }
 
     #[test]
