@@ -19,7 +19,7 @@ mod planned_scheme;
 mod survival;
 
 use std::future::pending;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -28,6 +28,7 @@ use cairn_declarations::bootstrap::Bootstrap;
 use cairn_declarations::{buckets, users};
 use cairn_dirs::budget::ProcessBudget;
 use cairn_dirs::credentials::{Credentials, KeySource, Origin, REMAINING_ACCESS};
+use cairn_dirs::dir_probe::StartWatch;
 use cairn_dirs::fast_dirs::FastDirs;
 use cairn_dirs::growth::{self, Scheme};
 use cairn_dirs::hung_dirs::{self, Needed};
@@ -70,7 +71,10 @@ async fn run_until_stopped(
 ) -> Result<(), Fatal> {
     Signals::outlive_hangup()?;
     cairn_dirs::damaged_metadata::refuse_if_locked(&settings.dirs)?;
-    let hung = hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any);
+    let mut hung = hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any);
+    // A first start waits for all of its directories.
+    let is_first = |dir: &PathBuf| new_store::lacks_identity(dir);
+    let watch = (!settings.dirs.iter().all(is_first)).then(|| StartWatch::begin(&settings.dirs));
     let world = World::real();
     let mut gateway = GatewayRole::bind(&settings.serve).await?;
     let master_key = master_key::given_for(settings.master_key_file.as_deref(), &settings.dirs)?;
@@ -88,9 +92,12 @@ async fn run_until_stopped(
         None => None,
     };
     let member = membership.as_ref().and_then(|one| one.node_dir.as_ref());
-    let (directories, planned) = open_directories(&mut settings, membership.as_ref(), &world)?;
-    let directories = directories.with_hung(hung);
-    gateway.load_certificate(&settings.serve, &directories.paths, &world)?;
+    let open = async || {
+        let opened = open_directories(&mut settings, &mut hung, membership.as_ref(), &world)?;
+        gateway.load_certificate(&settings.serve, &opened.0.paths, &world)?;
+        Ok(opened)
+    };
+    let (directories, planned) = dir_probe::repeat_without_hung(open).await?;
     let mut budget = ProcessBudget::establish(settings.memory, directories.count());
     budget.preset = settings.serve.gateway.preset;
     (gateway.settings.connections, gateway.settings.memory) = budget.of_gateway();
@@ -101,36 +108,28 @@ async fn run_until_stopped(
     if budget.preset == Preset::Production {
         dir_probe::on_each_responding(&directories.paths, development::unmark);
     }
-    let root = match (&parts, member) {
-        (Some(parts), None) => {
-            let first = membership
-                .as_ref()
-                .map_or(FirstCoding::asked(&settings), |one| one.first_coding);
-            let root = prepare(
-                parts,
-                &directories,
-                &settings,
-                first,
-                planned,
-                bootstrap.as_ref(),
-                &world,
-            )
-            .await;
-            Some(parts.explain(root).await?)
-        }
-        _ => None,
-    };
-    let signals = signals.map_or_else(Signals::listen, Ok)?;
-    let server = OpenServer {
+    let mut server = OpenServer {
         settings,
         directories,
         services,
         parts,
-        root,
+        root: None,
         planned,
         world,
     };
-    serve(&server, membership, gateway, signals).await
+    let prepare = async || {
+        server
+            .prepare(membership.as_ref(), bootstrap.as_ref())
+            .await
+    };
+    let root = dir_probe::repeat_without_hung(prepare).await;
+    server.root = match root {
+        Ok(root) => root,
+        Err(error) => return server.explain(Err(error)).await,
+    };
+    server.directories = server.directories.responding();
+    let signals = signals.map_or_else(Signals::listen, Ok)?;
+    serve(&server, membership, gateway, signals, watch).await
 }
 
 async fn serve(
@@ -138,6 +137,7 @@ async fn serve(
     membership: Option<Membership>,
     gateway: GatewayRole,
     signals: Signals,
+    watch: Option<StartWatch>,
 ) -> Result<(), Fatal> {
     partial_mirror::use_up_confirmation(&server.directories.paths);
     if let Some(service) = server.settings.service_record() {
@@ -172,18 +172,25 @@ async fn serve(
         signals,
         world,
     };
+    // From here on, the keepers of the metadata and of the disks deal with hangs.
+    drop(watch);
     process.run(duties).await
 }
 
-/// Opens the data directories. Also returns the scheme that the store gets because of added hardware.
+/// Opens the data directories, and moves those that hang to `hung`. Also returns the scheme that the store gets because of
+/// added hardware.
 fn open_directories(
     settings: &mut ServerSettings,
+    hung: &mut Vec<PathBuf>,
     membership: Option<&Membership>,
     world: &World,
 ) -> Result<(Directories, Option<Scheme>), Fatal> {
     let member = membership.and_then(|one| one.node_dir.as_ref());
-    // A directory may have begun to hang while the server waited for the other members.
-    let hung = member.map(|_| hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any));
+    hung.extend(settings.dirs.extract_if(.., |dir| dir_probe::is_hung(dir)));
+    if member.is_some() {
+        // A directory may have begun to hang while the server waited for the other members.
+        hung.extend(hung_dirs::take_out_hung(&mut settings.dirs, Needed::Any));
+    }
     let dirs = &settings.dirs;
     partial_mirror::check(dirs, &settings.fast_dirs, member)?;
     let peers = membership.map_or(&[][..], |one| &one.founding_machines);
@@ -192,7 +199,7 @@ fn open_directories(
         Some(profile) => Directories::of_machine(dirs, profile.cluster.0, profile.node)?,
         None => Directories::open(dirs, world.entropy.as_ref())?,
     };
-    Ok((directories.with_hung(hung.unwrap_or_default()), planned))
+    Ok((directories.with_hung(hung.clone()), planned))
 }
 
 /// Reads the bootstrap file. A member ignores it, or each restart would undo what the file of another machine says.
@@ -230,6 +237,33 @@ struct RootKeys {
 }
 
 impl OpenServer {
+    /// Makes the metadata ready for requests. Returns the root credentials, unless the server is a member.
+    async fn prepare(
+        &self,
+        membership: Option<&Membership>,
+        bootstrap: Option<&Bootstrap>,
+    ) -> Result<Option<RootKeys>, Fatal> {
+        let (Some(parts), settings) = (&self.parts, &self.settings) else {
+            return Ok(None);
+        };
+        parts.keeper.leave_hung_source().await?;
+        if membership.is_some_and(|one| one.node_dir.is_some()) {
+            return Ok(None);
+        }
+        let first = membership.map_or(FirstCoding::asked(settings), |one| one.first_coding);
+        let (dirs, world) = (self.directories.responding(), &self.world);
+        let root = prepare(
+            parts,
+            &dirs,
+            settings,
+            first,
+            self.planned,
+            bootstrap,
+            world,
+        );
+        root.await.map(Some)
+    }
+
     /// Does the work of a server that replaces a MinIO.
     async fn follow_minio(&self, gateway: &Gateway) -> Result<(), Fatal> {
         let serve = &self.settings.serve;

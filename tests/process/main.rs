@@ -32,6 +32,7 @@ mod flush_fails;
 mod from_minio;
 mod growth;
 mod healing;
+mod hung_start;
 mod import;
 mod import_iam;
 mod import_minio;

@@ -25,7 +25,6 @@ use cairn_state::query;
 use cairn_store::{OrderedStore, StoreError, View};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Node;
-use cairn_world::real::RealDisk;
 use cairn_world::{Disk, ErrorMessage, lock};
 
 use crate::identity::node_dir::{NodeDir, State};
@@ -138,7 +137,7 @@ impl FoundCopies {
         let named = identity::distinct(fast.iter().chain(data));
         let opened = dir_probe::on_all(&named, |dir| {
             let folder = dir.join(METADATA);
-            folder.is_dir().then(|| RealDisk::open(&folder))
+            folder.is_dir().then(|| dir_probe::open_disk(&folder))
         });
         for (dir, opened) in named.iter().zip(opened) {
             let Some(opened) = opened else {
@@ -148,7 +147,7 @@ impl FoundCopies {
             match opened {
                 Ok(disk) => {
                     dirs.push(dir.clone());
-                    disks.push(Arc::new(disk) as Arc<dyn Disk>);
+                    disks.push(disk);
                 }
                 Err(error) => failed = failed.or(Some(Fatal::new(folder.display(), error))),
             }

@@ -41,7 +41,8 @@ pub fn check(dirs: &[PathBuf]) -> Result<(), Fatal> {
     let mut own = dirs.to_vec();
     own.retain(|dir| !owners.is_foreign(dir));
     // This opens every file, which takes long on a large hard disk.
-    for (dir, refusal) in own.iter().zip(dir_probe::on_all(&own, refused)) {
+    let examine = |dir: &Path| dir_probe::call(dir, |dir| Ok(refused(dir))).ok()?;
+    for (dir, refusal) in own.iter().zip(dir_probe::on_all(&own, examine)) {
         match refusal {
             // The disk is not mounted. Its mount point is often accessible only to root, and the store goes on with its
             // other directories.

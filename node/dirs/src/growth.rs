@@ -222,7 +222,7 @@ fn record(planned: Scheme, dirs: &[PathBuf]) -> Result<(), Fatal> {
 /// Removes the plan. A file that stays is harmless, because a plan applies only to a store that lacks its protection.
 pub fn forget_plan(dirs: &[PathBuf]) {
     for dir in dirs {
-        let _ = std::fs::remove_file(dir.join(PLANNED_CODING));
+        let _ = files::remove(&dir.join(PLANNED_CODING));
     }
 }
 

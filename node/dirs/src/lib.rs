@@ -18,7 +18,6 @@ mod copy_rule;
 pub mod credentials;
 pub mod damaged_metadata;
 pub mod data_dirs;
-pub mod dir_probe;
 mod disk_kind;
 pub mod endpoint;
 pub mod fast_dirs;
@@ -41,3 +40,5 @@ pub mod rollback;
 pub mod service_record;
 pub mod start_check;
 pub mod world;
+
+pub use cairn_host::dir_probe;

@@ -14,8 +14,10 @@ use cairn_state::keyspace::KeyKind;
 use cairn_state::keyspace::object::InlineKey;
 use cairn_store::lsm_engine::FormerStore;
 use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
+use cairn_world::ErrorMessage;
 
 use crate::budget::ProcessBudget;
+use crate::dir_probe;
 use crate::layout::METADATA;
 pub(crate) use table_reads::TableReads;
 
@@ -28,8 +30,12 @@ pub fn folders(settings: &RaftSettings) -> mirror::Folders {
 }
 
 fn names_in(folder: &Path) -> impl Iterator<Item = String> + use<> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().into_string().ok())
+    let names = dir_probe::call(folder, |folder| {
+        let entries = std::fs::read_dir(folder)?.flatten();
+        Ok(entries.map(|entry| entry.file_name()).collect::<Vec<_>>())
+    });
+    let names = names.into_iter().flatten();
+    names.filter_map(|name| name.into_string().ok())
 }
 
 /// Whether any of the directories has a journal of the metadata.
@@ -63,7 +69,7 @@ pub fn stores_in(folder: &Path) -> Vec<String> {
 pub(crate) fn remove_stores(dir: &Path) {
     let folder = dir.join(METADATA);
     for path in stores_in(&folder).into_iter().map(|name| folder.join(name)) {
-        if let Err(error) = std::fs::remove_dir_all(&path) {
+        if let Err(error) = remove_store(&path) {
             tracing::warn!(path = %path.display(), %error, "an old store could not be removed");
         }
     }
@@ -94,7 +100,10 @@ impl StoreGenerations {
 
 impl StoreFactory for StoreGenerations {
     fn open(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        let store = LsmStore::open(self.dir.join(name), self.settings())?;
+        let settings = self.settings();
+        let open = move |path: &Path| Ok(LsmStore::open(path, settings));
+        let store = dir_probe::call(&self.dir.join(name), open)
+            .map_err(|hung| StoreError::Inaccessible(ErrorMessage::of(&hung)))??;
         Ok(self.reads.watch(store))
     }
 
@@ -145,7 +154,7 @@ impl StoreFactory for StoreGenerations {
 }
 
 pub(crate) fn remove_store(path: &Path) -> Result<(), StoreError> {
-    match std::fs::remove_dir_all(path) {
+    match dir_probe::call(path, |path| std::fs::remove_dir_all(path)) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             // The path tells the caller whether a permission is missing, which must not count as a damaged store.
             Err(cairn_store::access::named(path, &error).into())

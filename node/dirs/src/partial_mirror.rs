@@ -13,7 +13,6 @@ use cairn_host::{Fatal, files};
 use cairn_metadata::mirror::{self, PresentCopies};
 use cairn_metadata::raft::RaftSettings;
 use cairn_world::Disk;
-use cairn_world::real::RealDisk;
 
 use crate::damaged_metadata::others_can_rebuild;
 use crate::fast_dirs::{FastDirChoice, FastDirSettings};
@@ -94,8 +93,8 @@ fn present_copies(dirs: &[PathBuf]) -> Option<PresentCopies> {
     places.retain(|place| dir_probe::responds(place));
     places.extend(dirs.iter().cloned());
     let folders = places.iter().map(|place| place.join(METADATA));
-    let opened = folders.filter(|folder| folder.is_dir()).map(RealDisk::open);
-    let disks: Vec<Arc<dyn Disk>> = opened.flatten().map(|disk| Arc::new(disk) as _).collect();
+    let opened = folders.filter_map(|folder| dir_probe::open_disk(&folder).ok());
+    let disks: Vec<Arc<dyn Disk>> = opened.collect();
     let folders = metadata_files::folders(&RaftSettings::new([0; 16], 0));
     mirror::present_copies(&disks, &folders)
 }

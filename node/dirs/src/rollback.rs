@@ -17,7 +17,6 @@ use cairn_storage_node::{RecordedCounter, VolumeIdentity};
 use cairn_wire::metadata::DiskCounter;
 use cairn_wire::rollbacks::Standing;
 use cairn_world::Disk;
-use cairn_world::real::RealDisk;
 
 use crate::damaged_metadata::{FoundCopies, LinkedStores, StoredFacts};
 use crate::dir_probe;
@@ -202,10 +201,12 @@ fn read_copy(
 /// The highest generation that the disks in these data directories have heard of.
 pub fn highest_fence(data: &[PathBuf]) -> u16 {
     let fence = |dir: &PathBuf| {
-        let disk = RealDisk::open(dir.join(SHARDS)).ok()?;
+        let disk = dir_probe::open_disk(&dir.join(SHARDS)).ok()?;
         let counter = CountedDisk::read(dir).and_then(|disk| disk.recorded.counter);
         let counted = counter.and_then(|counter| u16::try_from(counter.generation).ok());
-        cairn_storage_node::read_fence(&disk).ok().max(counted)
+        cairn_storage_node::read_fence(disk.as_ref())
+            .ok()
+            .max(counted)
     };
     data.iter().filter_map(fence).max().unwrap_or(0)
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use cairn_world::real::{flushes, io_errors};
 
-use crate::Fatal;
+use crate::{Fatal, dir_probe};
 
 /// Permissions of a file with a secret.
 pub const SECRET: u32 = 0o600;
@@ -21,7 +21,14 @@ pub const PRIVATE: u32 = 0o700;
 /// # Errors
 /// A file that cannot be written.
 pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
-    write_and_rename(path, bytes, mode).inspect_err(|error| io_errors::note(path, error))
+    let bytes = bytes.to_vec();
+    let written = dir_probe::call(path, move |path| write_and_rename(path, &bytes, mode));
+    written.inspect_err(|error| io_errors::note(path, error))
+}
+
+/// Removes a file. On a frozen file system, even the removal of a missing file blocks.
+pub fn remove(path: &Path) -> io::Result<()> {
+    dir_probe::call(path, |path| std::fs::remove_file(path))
 }
 
 fn write_and_rename(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
@@ -66,7 +73,8 @@ fn keep_unless_starved(path: &Path, open_error: Option<&io::Error>) {
         .map(name)
         .find(|aside| aside.symlink_metadata().is_err());
     let aside = free.unwrap_or_else(|| name(u16::MAX));
-    match std::fs::rename(path, &aside) {
+    let target = aside.clone();
+    match dir_probe::call(path, move |path| std::fs::rename(path, target)) {
         Ok(()) => {
             tracing::warn!(path = %path.display(), kept = %aside.display(), "a damaged file is replaced")
         }
@@ -105,9 +113,8 @@ pub fn sync_parent(path: &Path) -> io::Result<()> {
 /// Creates a directory that only its owner can access, because it will contain secret keys or user data. An existing
 /// directory stays as it is.
 pub fn create_dir(dir: &Path) -> Result<(), Fatal> {
-    let mut builder = DirBuilder::new();
-    let created = builder.recursive(true).mode(PRIVATE).create(dir);
-    created.map_err(|error| Fatal::caused_by(dir.display(), error))
+    let create = |dir: &Path| DirBuilder::new().recursive(true).mode(PRIVATE).create(dir);
+    dir_probe::call(dir, create).map_err(|error| Fatal::caused_by(dir.display(), error))
 }
 
 /// The temporary name of a file while it is written.

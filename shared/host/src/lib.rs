@@ -4,6 +4,7 @@
 
 pub mod background_files;
 pub mod descriptors;
+pub mod dir_probe;
 mod fatal;
 pub mod files;
 pub mod machine_memory;

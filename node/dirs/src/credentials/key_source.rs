@@ -92,7 +92,7 @@ impl KeySource {
                 let text = b"MINIO_ROOT_USER and MINIO_ROOT_PASSWORD set the keys of root.\n";
                 files::replace(&path, text, files::OPEN)
             }
-            (Self::Other | Self::Unknown, true) => std::fs::remove_file(&path),
+            (Self::Other | Self::Unknown, true) => files::remove(&path),
             (Self::Minio, true) | (Self::Other | Self::Unknown, false) => return,
         };
         if let Err(error) = recorded {

@@ -14,7 +14,6 @@ use cairn_metadata::raft::{
     ForceError, OpenError, RaftSettings, give_up_files, is_rejoining, look_at_log,
 };
 use cairn_model::limits;
-use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Entropy, is_shortage, lock};
 
 use super::made;
@@ -358,9 +357,11 @@ fn clear(former: &Path, dirs: &[PathBuf]) {
 /// Opens the folder of the metadata in a directory, which tests that the disk takes writes.
 pub fn metadata_in(directory: &Path) -> Result<Arc<dyn Disk>, Fatal> {
     let dir = directory.join(METADATA);
-    let disk =
-        RealDisk::open(made(&dir)?).map_err(|error| Fatal::caused_by(dir.display(), error))?;
-    Ok(Arc::new(disk))
+    if dir_probe::is_hung(directory) {
+        // An abandoned write could still land in a new copy.
+        return Err(Fatal::new(dir.display(), dir_probe::HUNG));
+    }
+    dir_probe::open_disk(made(&dir)?).map_err(|error| Fatal::caused_by(dir.display(), error))
 }
 
 /// Gives each complete copy what only the others have intact, before one of them is chosen.

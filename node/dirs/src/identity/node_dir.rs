@@ -283,7 +283,7 @@ impl NodeDir {
         for name in [MEMBERS, CERTIFICATE, NODE] {
             let path = self.dir.join(name);
             if path.exists() {
-                let removed = std::fs::remove_file(&path).and_then(|()| files::sync_parent(&path));
+                let removed = files::remove(&path).and_then(|()| files::sync_parent(&path));
                 removed.map_err(|error| Fatal::new(path.display(), error))?;
             }
         }

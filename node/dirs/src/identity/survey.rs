@@ -184,7 +184,7 @@ impl Survey {
             files::create_dir(dir)?;
             file::write(dir, ours).map_err(|error| Fatal::new(dir.display(), error))?;
             // The mark holds only for this disk, not for a later one.
-            let _ = std::fs::remove_file(dir.join(NEW_DISK));
+            let _ = files::remove(&dir.join(NEW_DISK));
         }
         for dir in &self.rebuilt {
             let path = dir.join(FILE);

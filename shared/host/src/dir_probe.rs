@@ -1,7 +1,11 @@
 //! Keeps a directory that hangs from blocking the start.
 //!
 //! A call to a hung file system cannot be interrupted. So the first calls to each directory are made on a thread of its
-//! own, which the start can leave behind. These calls change nothing that matters if they continue later.
+//! own, which the start can leave behind. These calls change nothing that matters if they continue later. The calls that
+//! follow go through [`call`].
+
+mod watch;
+mod watched_disk;
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -14,8 +18,11 @@ use std::time::Duration;
 use cairn_world::lock;
 use rustix::fs::{Mode, OFlags};
 
+pub use watch::{StartWatch, call, repeat_without_hung};
+pub use watched_disk::open_disk;
+
 /// Why a directory that hangs is left out.
-pub(crate) const HUNG: &str = "its file system does not respond";
+pub const HUNG: &str = "its file system does not respond";
 /// The waits are counted in steps, so that a pause of the whole machine does not use them up.
 const STEP: Duration = Duration::from_millis(100);
 /// The steps after which the log says what the start waits for.
@@ -27,7 +34,8 @@ const STEPS_MAX: u32 = 200;
 static LEFT_BEHIND: Mutex<BTreeMap<PathBuf, Weak<()>>> = Mutex::new(BTreeMap::new());
 
 /// Whether a directory that the start can do without responds. It is waited for only once.
-pub(crate) fn responds(dir: &Path) -> bool {
+pub fn responds(dir: &Path) -> bool {
+    watch::add_optional(dir);
     !is_hung(dir) && on_each(&[dir.to_path_buf()], probe, |_| true) == [Some(())]
 }
 
@@ -56,13 +64,13 @@ fn absolute(dir: &Path) -> PathBuf {
 }
 
 /// Reads and writes a directory. Errors are answers too, and are reported by the code that uses the directory.
-pub(crate) fn probe(dir: &Path) {
+pub fn probe(dir: &Path) {
     let _ = std::fs::read_dir(dir).map(|mut entries| entries.next());
     let _ = write(dir);
 }
 
 /// Writes and syncs a file without a name.
-pub(crate) fn write(dir: &Path) -> io::Result<()> {
+pub fn write(dir: &Path) -> io::Result<()> {
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
     let mut file = match rustix::fs::open(dir, flags, Mode::RUSR | Mode::WUSR) {
         Ok(file) => File::from(file),
@@ -89,7 +97,7 @@ pub fn on_each<T: Send + 'static>(
 }
 
 /// Runs `work` for all directories at the same time, and waits for all of them. The results are in the order of `dirs`.
-pub(crate) fn on_all<T: Send>(dirs: &[PathBuf], work: impl Fn(&Path) -> T + Sync) -> Vec<T> {
+pub fn on_all<T: Send>(dirs: &[PathBuf], work: impl Fn(&Path) -> T + Sync) -> Vec<T> {
     let work = &work;
     std::thread::scope(|scope| {
         let mut threads = Vec::new();
