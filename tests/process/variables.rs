@@ -119,7 +119,15 @@ fn a_replacement_of_minio_gets_its_origins_and_lists_later_restrictions() {
         assert!(listed.contains(name), "{listed}");
     }
     assert!(!site.printed().contains(&console));
-    wait_for_status(&server, "Ignored variable: MINIO_API_ROOT_ACCESS");
+    let status = eventually("the status names the variable", HANG_LIMIT, || {
+        let mut command = std::process::Command::new(cairn_tests::binary::cairn());
+        command.args(["status", "--json", "--dir"]);
+        let output = command.arg(&site.directories[0]).output().unwrap();
+        let status = String::from_utf8_lossy(&output.stdout).into_owned();
+        let is_named = status.contains("Ignored variable: MINIO_API_ROOT_ACCESS");
+        is_named.then(|| status.clone()).ok_or(status)
+    });
+    assert!(!status.contains("Import incomplete"), "{status}");
     server.stop();
     site.set_variables(&minio);
     let _server = site.start();
