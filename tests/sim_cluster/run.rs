@@ -166,6 +166,14 @@ async fn of_sites(options: &Options, time: TrueTime, trace: &Trace) -> Report {
     }
 }
 
+fn coverage(options: &Options) -> Coverage {
+    if options.brief {
+        Coverage::Sample
+    } else {
+        Coverage::Exhaustive
+    }
+}
+
 async fn drive(
     cluster: &mut Cluster,
     faults: &mut Faults,
@@ -181,11 +189,7 @@ async fn drive(
         time: cluster.time,
     });
     if stage.focus.layouts {
-        let coverage = if options.brief {
-            Coverage::Sample
-        } else {
-            Coverage::Exhaustive
-        };
+        let coverage = coverage(options);
         return promises::layouts::phase(cluster, &transport, options.seed, coverage).await;
     }
     if let losses @ [_, ..] = stage.focus.promises {

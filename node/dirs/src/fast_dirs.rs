@@ -114,8 +114,8 @@ impl FastDir {
 pub struct FastDirs {
     pub(crate) metadata: FastMetadataDirs,
     pub(crate) copy_rule: CopyRule,
-    /// Each `--metadata-dir` that is on the device of an earlier one.
-    pub(crate) on_repeated_device: Vec<PathBuf>,
+    /// Each `--metadata-dir`, with the data directories and earlier `--metadata-dir` on its device.
+    pub(crate) neighbours: Vec<(PathBuf, Vec<PathBuf>)>,
     pub(crate) index: FastDir,
     note: ChoiceNote,
     /// The directories of the last start.
@@ -179,10 +179,8 @@ impl FastDirs {
                 "several --metadata-dir are on one device, so they would fail together. Data directories keep a copy of the metadata too, unless --metadata-copies says otherwise"
             );
             found.copy_rule = copy_rule(&found.note, FastDevices::Shared);
-            let (mut dirs, mut seen) = (found.metadata.current.clone(), BTreeSet::new());
-            dirs.retain(|dir| dir.metadata().is_ok_and(|stat| !seen.insert(stat.dev())));
-            found.on_repeated_device = dirs;
         }
+        found.neighbours = neighbours(&found.metadata.current, &directories.paths, device);
         Ok(found)
     }
 
@@ -226,7 +224,7 @@ impl FastDirs {
         Ok(Self {
             metadata,
             copy_rule: copy_rule(&note, FastDevices::Independent),
-            on_repeated_device: Vec::new(),
+            neighbours: Vec::new(),
             index: FastDir {
                 chosen: note.index.clone(),
                 current,
@@ -372,14 +370,36 @@ fn fast_devices(fast: &[PathBuf], data: &[PathBuf]) -> FastDevices {
     if fast.len() < 2 {
         return FastDevices::Independent;
     }
-    let device = |dir: &PathBuf| dir.metadata().ok().map(|found| found.dev());
-    let devices: BTreeSet<u64> = fast.iter().filter_map(device).collect();
-    let mut others = data.iter().filter_map(device);
+    let devices: BTreeSet<u64> = fast.iter().filter_map(|dir| device(dir)).collect();
+    let mut others = data.iter().filter_map(|dir| device(dir));
     if devices.len() < fast.len() && others.any(|other| !devices.contains(&other)) {
         FastDevices::Shared
     } else {
         FastDevices::Independent
     }
+}
+
+fn device(dir: &Path) -> Option<u64> {
+    dir.metadata().ok().map(|found| found.dev())
+}
+
+/// Pairs each `fast` directory with the `data` directories and earlier `fast` directories that would fail with it. If all
+/// data is on one device, the status counts directories instead of disks, so that device is left out.
+fn neighbours(
+    fast: &[PathBuf],
+    data: &[PathBuf],
+    device: impl Fn(&Path) -> Option<u64>,
+) -> Vec<(PathBuf, Vec<PathBuf>)> {
+    let (mut earlier, mut pairs) = (data.to_vec(), Vec::new());
+    for dir in fast {
+        let own = device(dir);
+        if own.is_some() && data.iter().any(|other| device(other) != own) {
+            let same = earlier.iter().filter(|other| device(other) == own);
+            pairs.push((dir.clone(), same.cloned().collect()));
+        }
+        earlier.push(dir.clone());
+    }
+    pairs
 }
 
 /// The number of starts with `--metadata-dir` that the data directories know.
@@ -554,4 +574,21 @@ pub enum FastDirChoice<Dirs = PathBuf> {
     Off,
     /// This directory, or these.
     At(Dirs),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_metadata_dir_fails_with_the_other_directories_on_its_device() {
+        let paths = |names: &str| -> Vec<PathBuf> { names.split(' ').map(PathBuf::from).collect() };
+        let first_letter = |dir: &Path| Some(dir.to_str()?.bytes().next()?.into());
+        let found = |fast, data| neighbours(&paths(fast), &paths(data), first_letter);
+        let pair = |dir: &str, others| (PathBuf::from(dir), others);
+        assert_eq!(found("a2", "a1 b1"), [pair("a2", paths("a1"))]);
+        let on_one_ssd = [pair("s1", Vec::new()), pair("s2", paths("s1"))];
+        assert_eq!(found("s1 s2", "a1 a2"), on_one_ssd);
+        assert_eq!(found("a3 a4", "a1 a2"), []);
+    }
 }

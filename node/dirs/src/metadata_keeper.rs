@@ -22,12 +22,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
-use cairn_host::Fatal;
+use cairn_host::{Fatal, dir_probe};
 use cairn_metadata::keys::Keys;
 use cairn_metadata::mirror::CopyState;
 use cairn_metadata::raft::{Impairment, RaftHost};
 use cairn_model::limits;
-use cairn_world::real::io_errors;
+use cairn_world::real::{io_errors, runtime};
 use cairn_world::{Clock, Fault, FaultSource, Space, lock};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -70,6 +70,8 @@ pub struct MetadataKeeper {
     /// The directories among them that the start went without.
     missing_at_start: Vec<PathBuf>,
     copy_rule: CopyRule,
+    /// See [`FastDirs::neighbours`].
+    neighbours: Vec<(PathBuf, Vec<PathBuf>)>,
     keys: Arc<Keys>,
     /// The faults as of the last round.
     faults: Mutex<Vec<Fault>>,
@@ -107,6 +109,7 @@ impl MetadataKeeper {
         host.set_copies_wanted(copy_rule.alone);
         let mut missing_at_start = fast.missing_for_metadata();
         missing_at_start.extend_from_slice(&directories.left_out);
+        let neighbours = fast.neighbours.clone();
         let fast = fast.chosen_for_metadata().into_iter();
         let data = directories.paths.iter().chain(&directories.left_out);
         let dirs = fast.map(|dir| (dir, PlaceKind::Fast));
@@ -115,6 +118,7 @@ impl MetadataKeeper {
             dirs: dirs.collect(),
             missing_at_start,
             copy_rule,
+            neighbours,
             voter,
             host: host.clone(),
             mirror: Arc::clone(&opened.mirror),
@@ -147,13 +151,23 @@ impl MetadataKeeper {
         let (_until_dropped_too, pause) = mpsc::channel::<()>();
         // A disk that hangs can block every thread of the process's runtime, and its timers with them.
         let failure = on_thread(move || {
-            let own = Builder::new_current_thread().enable_time().build().ok()?;
+            let own = runtime::build(Builder::new_current_thread().enable_time()).ok()?;
             let failure = keeper.keep(&own, runtime, dropped, &pause);
             own.shutdown_background();
             failure
         });
         let failure = failure.await.ok().flatten();
         failure.unwrap_or_else(|| Fatal::new("metadata", "no thread could be started to watch it"))
+    }
+
+    /// Continues from another copy if the start has found that the directory that is read hangs. Precedes [`Self::run`].
+    pub async fn leave_hung_source(&self) -> Result<(), Fatal> {
+        let (mut rounds, mirror) = (self.first_rounds(Handle::current()), self.mirror());
+        let others = rounds.other_copies(&mirror);
+        if dir_probe::is_hung(&mirror.source) && !others.iter().all(|dir| dir_probe::is_hung(dir)) {
+            rounds.reopen(dir_probe::HUNG, Departure::Failure).await?;
+        }
+        Ok(())
     }
 
     /// Why the start has left a directory without a copy, if that is a fault. The first refill finds the exact cause.
@@ -313,7 +327,13 @@ impl Rounds<'_> {
         let is_source_gone = self.look_for_copies(&mirror);
         let copies = mirror.copies.count().saturating_sub(is_source_gone.into());
         host.set_copies(copies);
-        *lock(&self.keeper.voter.world.health.metadata_copies) = copies.try_into().ok();
+        let has_copy = |dir: &PathBuf| mirror.state(dir) == CopyState::Complete;
+        let repeated = self.keeper.neighbours.iter();
+        let repeated =
+            repeated.filter(|(dir, others)| has_copy(dir) && others.iter().any(has_copy));
+        // No device means that the voter has closed its metadata.
+        let devices = copies.saturating_sub(repeated.count()).max(copies.min(1));
+        *lock(&self.keeper.voter.world.health.metadata_copies) = devices.try_into().ok();
         host.set_copies_wanted(self.keeper.copy_rule.alone);
         if is_source_gone && self.can_do_without_source(&mirror).await {
             return self.reopen(VANISHED, Departure::Failure).await;

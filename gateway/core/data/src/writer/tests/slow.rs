@@ -215,7 +215,7 @@ async fn outcomes_that_are_long_in_coming_do_not_end_a_slow_upload() {
     let rig = Rig::new(1, 0, 1).await;
     let body = unlike(17 * MIB);
     let slow = Slow::new(&rig, body.clone()).then(|metadata, chunks| {
-        let lost = 2 * tuning::RESOLVE_PATIENCE * u32::from(chunks == 1);
+        let lost = (tuning::RESOLVE_PATIENCE + 4) * u32::from(chunks == 1);
         (0..lost).for_each(|_| metadata.fault(Fault::LostAndUnknown));
         metadata.fault(Fault::Spared);
         (0..lost).for_each(|_| metadata.fault(Fault::DoneButUnknown));
