@@ -5,11 +5,11 @@ use std::cmp::Reverse;
 use cairn_api::routes;
 use cairn_api::space::SpaceReport;
 use cairn_objects::Timestamp;
+use cairn_s3::client::Failure;
 use cairn_transfer::{ObjectName, escaped};
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde_json::json;
-use ureq::http::StatusCode;
 
 use super::Client;
 use crate::Fatal;
@@ -126,9 +126,10 @@ fn abort(client: &Client, object: &ObjectName, escaped_id: &str) -> Result<bool,
     let path = format!("{}?uploadId={escaped_id}", object.path());
     let mut response = client.send(client.sign("DELETE", &path, Vec::new())?, None)?;
     let text = response.body_mut().read_to_string().unwrap_or_default();
-    match response.status() {
-        StatusCode::NOT_FOUND => Ok(false),
-        status if status.is_success() => Ok(true),
-        status => Err(client.refusal(status, &text)),
+    let header = |name: &str| response.headers().get(name)?.to_str().ok();
+    match Failure::find(response.status().as_u16(), header, text.as_bytes()) {
+        None => Ok(true),
+        Some(failure) if failure.is_absence() => Ok(false),
+        Some(_) => Err(client.refusal(response.status(), &text)),
     }
 }

@@ -66,8 +66,8 @@ pub(crate) trait Files: std::fmt::Debug + Send + Sync {
     async fn remove(&self, name: &str) -> Result<(), ArchiveError>;
 
     /// Whether removed files are known to keep their space, as in a bucket with versioning.
-    async fn keeps_removed_files(&self) -> bool {
-        false
+    async fn keeps_removed_files(&self) -> Result<bool, ArchiveError> {
+        Ok(false)
     }
 
     /// Creates the place of a new target.

@@ -155,7 +155,7 @@ async fn run(prune: &mut Prune, retention: &Retention) -> Result<Pruned, Archive
     let damaged = findings.filter(|(_, fault)| *fault == Fault::Damaged);
     Ok(Pruned {
         freed_bytes: prune.result.freed_bytes.saturating_sub(prune.written),
-        kept_as_versions: prune.context.files.keeps_removed_files().await,
+        kept_as_versions: prune.context.files.keeps_removed_files().await?,
         damaged_files: damaged.map(|(file, _)| file).take(NAMED_FILES).collect(),
         unrecorded: prune.damage.unrecorded(),
         ..prune.result.clone()

@@ -229,6 +229,10 @@ impl Kind for BackupJob {
             let recorded = target::record_failure(work.service, &name, self.task, &error).await;
             recorded.map_err(job_error)?;
         }
-        Err(final_error(error))
+        Err(match error {
+            // The job waits. Each step reads the stored credentials, which the operator can replace meanwhile.
+            BackupError::Expired(why) => S3Error::because(Code::ServiceUnavailable, why),
+            error => final_error(error),
+        })
     }
 }

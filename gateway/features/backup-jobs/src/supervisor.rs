@@ -62,13 +62,7 @@ impl<'a> Supervisor<'a> {
             }
             failures += 1;
             let error = match outcome {
-                // Each attempt reads the stored credentials, which the operator may have replaced meanwhile.
-                Err(error)
-                    if (error.may_pass() || matches!(error, BackupError::Expired(_)))
-                        && failures < tuning::ATTEMPTS_MAX =>
-                {
-                    error
-                }
+                Err(error) if error.may_pass() && failures < tuning::ATTEMPTS_MAX => error,
                 outcome => {
                     self.report().await;
                     return outcome;

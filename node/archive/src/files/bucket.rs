@@ -384,21 +384,19 @@ impl Files for Bucket {
         self.has_archived_files.load(Ordering::Relaxed)
     }
 
-    async fn keeps_removed_files(&self) -> bool {
+    async fn keeps_removed_files(&self) -> Result<bool, ArchiveError> {
         if self.object_lock().is_some() {
-            return false;
+            return Ok(false);
         }
         // The key may lack the permission to read the versioning, and a dry run sees no delete marker.
         if self.has_added_delete_marker.load(Ordering::Relaxed) {
-            return true;
+            return Ok(true);
         }
         let answer = self
             .send("", &[("versioning", "")], Request::GetBucket)
-            .await;
-        let status = answer
-            .ok()
-            .and_then(|answer| element(&answer.body, "Status"));
-        matches!(status.as_deref(), Some("Enabled" | "Suspended"))
+            .await?;
+        let status = element(&answer.body, "Status");
+        Ok(matches!(status.as_deref(), Some("Enabled" | "Suspended")))
     }
 
     async fn top(&self) -> Result<Vec<String>, ArchiveError> {
@@ -616,14 +614,17 @@ mod tests {
             response(200, "<V><Status>Enabled</Status></V>"),
             response(200, "<V/>"),
             error(403, "AccessDenied"),
+            error(500, "InternalError"),
             response(204, "").replace("connection:", marker),
         ])
         .await;
         for keeps in [true, false, false] {
-            assert_eq!(files.keeps_removed_files().await, keeps);
+            assert_eq!(files.keeps_removed_files().await, Ok(keeps));
         }
+        files.set_patience(Duration::ZERO);
+        assert!(files.keeps_removed_files().await.is_err());
         files.remove("a").await.unwrap();
-        assert!(files.keeps_removed_files().await);
+        assert_eq!(files.keeps_removed_files().await, Ok(true));
     }
 
     #[tokio::test]

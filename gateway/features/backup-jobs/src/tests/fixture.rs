@@ -65,6 +65,7 @@ pub(super) struct Contents {
     pub(super) verified_turns: Vec<u64>,
     pub(super) locks: Vec<Duration>,
     pub(super) hangs_on_open: bool,
+    pub(super) has_expired_token: bool,
     /// The token that requests give, and that every opening needs.
     pub(super) session_token: Option<String>,
     manifests: Vec<MadeBackup>,
@@ -124,6 +125,9 @@ impl Archiver for FakeTarget {
             sleep(TAKES).await;
         }
         let mut contents = lock(&self.0);
+        if contents.has_expired_token {
+            return Err(BackupError::Expired("the token has expired".to_owned()));
+        }
         if contents.id.is_none() && opening == Opening::Existing {
             return Err(BackupError::Absent("it is empty".to_owned()));
         }

@@ -82,6 +82,22 @@ async fn the_longest_session_token_is_stored_encrypted_once_all_members_can_read
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_job_waits_for_new_credentials_and_the_status_says_so() {
+    let store = Store::new();
+    let job = store.create().await.unwrap();
+    store.target().has_expired_token = true;
+    sleep(Duration::from_secs(1_800)).await;
+    let status = store.status().await;
+    assert_eq!(status.running.unwrap().job, job);
+    assert!(status.failure.unwrap().message.contains("has expired"));
+    assert_eq!(store.holds().await, 0);
+
+    store.target().has_expired_token = false;
+    assert_eq!(store.ended(&job).await.status, JobState::Done);
+    assert!(store.status().await.failure.is_none());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_proof_for_a_target_on_a_data_device_covers_no_other_target() {
     let store = Store::new();
     let metadata = &store.gateway.metadata;
