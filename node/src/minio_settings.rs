@@ -24,7 +24,6 @@ use crate::takeover::record_omissions;
 
 /// The scopes of the omissions. Those of the volume outlast the removal of MinIO's files.
 const SCOPE: &str = "minio-settings/";
-const SCOPE_OF_VARIABLES: &str = "minio-settings/variables";
 const SCOPE_OF_VOLUME: &str = "minio-settings/volume";
 
 /// Returns the row of a setting, and the end of the name that selects a target.
@@ -46,7 +45,7 @@ pub fn is_examined(name: &str) -> bool {
 fn omission(name: &str, place: Place, reason: &str, remedy: &str) -> Omission {
     let scope = match place {
         Place::Volume => SCOPE_OF_VOLUME,
-        Place::Variable => SCOPE_OF_VARIABLES,
+        Place::Variable => Omission::SCOPE_OF_VARIABLES,
     };
     Omission {
         scope: scope.to_owned(),
@@ -117,7 +116,7 @@ pub(crate) async fn list_omissions(serve: &ServeSettings, gateway: &Gateway) {
     }
     let scope = match serve.takeover {
         Some(_) => SCOPE,
-        None => SCOPE_OF_VARIABLES,
+        None => Omission::SCOPE_OF_VARIABLES,
     };
     if let Err(error) = record_omissions(gateway, scope.to_owned(), omissions).await {
         tracing::warn!(%error, "the settings of MinIO that Cairn ignores could not be listed");

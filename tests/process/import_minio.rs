@@ -4,6 +4,7 @@
 mod archive;
 
 use cairn_compat_suite::{Call, Client, Response};
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, send_when_available};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
@@ -232,6 +233,32 @@ fn automatic_encryption_becomes_the_default_of_the_bucket() {
     let written = must(&server.client, &Call::new("PUT", "records/a").body("a"));
     let encryption = written.header("x-amz-server-side-encryption");
     assert_eq!(encryption, Some("AES256"));
+    server.stop();
+}
+
+#[test]
+fn a_key_that_minio_does_not_list_fails_the_import_and_the_comparison() {
+    let old = Site::new(0);
+    let Some(minio) = Minio::start_with(old.home(), &[("MINIO_SCANNER_SPEED", "fastest")]) else {
+        return;
+    };
+    make_bucket(&minio.client, "nested");
+    must_put(&minio.client, "nested/a", b"listed");
+    must_put(&minio.client, "nested/a/b", b"not listed");
+    let mut site = Site::new(1);
+    site.arguments = vec!["--import-private-addresses".to_owned()];
+    let server = site.start();
+    eventually("MinIO has counted both keys", HANG_LIMIT, || {
+        let usage = Call::new("GET", "minio/admin/v3/datausageinfo");
+        let usage = must(&minio.client, &usage).text();
+        let is_counted = usage.contains(r#""objectsCount":2"#);
+        is_counted.then_some(()).ok_or(usage)
+    });
+    for mode in [&[][..], &["--compare"]] {
+        let options = [&["--bucket", "nested"], mode].concat();
+        let page = must_fail(&mut import(&server, &minio, &options));
+        assert!(page.contains("were not copied: 1."), "{page}");
+    }
     server.stop();
 }
 

@@ -45,6 +45,8 @@ impl Minio {
         command
             .env("MINIO_ROOT_USER", KEYS.0)
             .env("MINIO_ROOT_PASSWORD", KEYS.1)
+            // An outdated count of MinIO's keys would look like keys that MinIO does not list.
+            .env("MINIO_SCANNER_SPEED", "slowest")
             .envs(variables.iter().copied())
             .env("MINIO_NOTIFY_WEBHOOK_ENABLE_hook", "on")
             .env(

@@ -1,6 +1,8 @@
 //! `GET`, `PUT` and `DELETE` of a bucket's settings, such as `/bucket?cors`
 
-use cairn_import::{MeaningChange, change_bucket_policy, policy_for_minio_clients};
+use cairn_import::{
+    MeaningChange, change_bucket_policy, policy_for_minio_clients, policy_from_minio_client,
+};
 use cairn_s3::api::bucket_setting::{AWS_MEANING, POLICY_MEANING};
 use cairn_s3::api::{Response, bucket_setting, configuration};
 use cairn_s3::settings::{Kind, Setting};
@@ -45,10 +47,10 @@ pub(super) async fn answer(call: &Call, kind: Kind, document: &[u8]) -> Result<R
 /// Reads or changes the policy, which has other rules in a bucket that came from MinIO.
 async fn answer_policy(call: &Call, document: &[u8]) -> Result<Response, S3Error> {
     let (service, access, kind) = (call.service(), call.permit()?, Kind::BucketPolicy);
+    // Other clients get the stored conditions, so that a copy of the policy has the same effect in any bucket.
+    let agent = call.head.headers().get(http::header::USER_AGENT);
+    let is_minio_client = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"MinIO"));
     if call.op.method() == "GET" {
-        // Other clients get the stored conditions, so that a copy of the policy has the same effect in any bucket.
-        let agent = call.head.headers().get(http::header::USER_AGENT);
-        let is_minio_client = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"MinIO"));
         return bucket_setting::render(&match service.setting(access, kind).await? {
             Setting::BucketPolicy(stored) if is_minio_client => {
                 Setting::BucketPolicy(policy_for_minio_clients(service, access, stored).await?)
@@ -70,9 +72,12 @@ async fn answer_policy(call: &Call, document: &[u8]) -> Result<Response, S3Error
     }
     let setting = bucket_setting::parse(kind, &call.head, document)?;
     let response = bucket_setting::stored(&setting);
-    let Setting::BucketPolicy(policy) = setting else {
+    let Setting::BucketPolicy(mut policy) = setting else {
         return Err(S3Error::new(Code::InternalError));
     };
+    if is_minio_client {
+        policy = policy_from_minio_client(access.settings().policy.as_ref(), policy);
+    }
     change_bucket_policy(service, access, Some(policy), change).await?;
     Ok(response)
 }

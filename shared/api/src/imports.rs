@@ -213,6 +213,9 @@ pub struct Omission {
 }
 
 impl Omission {
+    /// The scope of MinIO's variables that a server ignores, with or without an import.
+    pub const SCOPE_OF_VARIABLES: &str = "minio-settings/variables";
+
     /// Creates an open entry.
     #[must_use]
     pub fn new(kind: OmissionKind, name: &str, reason: &str, remedy: &str) -> Self {

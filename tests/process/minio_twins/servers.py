@@ -25,6 +25,8 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if not re.match
     "MINIO_ROOT_PASSWORD": SECRET,
     "MINIO_UPDATE": "off",
     "MINIO_BROWSER": "off",
+    # An outdated count of MinIO's keys would look like keys that MinIO does not list.
+    "MINIO_SCANNER_SPEED": "slowest",
     "MINIO_CALLHOME_ENABLE": "off",
     "MC_UPDATE": "off",
     "AWS_EC2_METADATA_DISABLED": "true",

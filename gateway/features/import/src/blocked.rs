@@ -63,6 +63,18 @@ impl Import {
                 && entry.kind != OmissionKind::Difference
         };
         let missing = list_omissions(service, &is_missing).await?;
+        let (variables, missing): (Vec<_>, Vec<_>) = missing
+            .into_iter()
+            .partition(|entry| entry.scope == Omission::SCOPE_OF_VARIABLES);
+        faults.extend(variables.into_iter().take(REPORTED_MAX).map(|entry| Fault {
+            kind: FaultKind::Variable,
+            part: entry.name,
+            problem: "this setting of MinIO has no effect".to_owned(),
+            remedy: format!(
+                "{} `cairn admin omission list` shows the entry",
+                entry.remedy
+            ),
+        }));
         let count = missing.len();
         // The names of MinIO's server settings reveal no bucket and no user.
         let settings: String = missing

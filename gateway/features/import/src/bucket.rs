@@ -22,7 +22,7 @@ pub(crate) use self::other_objects::{ClientObjectSearch, ClientObjects};
 use crate::omissions::{BucketOmissions, Pass, SettingGap};
 use crate::record::{ImportRecord, SourceId};
 use crate::settings::{FOR_CLIENTS, SettingKind, SourceBucket};
-use crate::{Cursor, Import, Specification, may_pass, uploads};
+use crate::{Cursor, Import, Specification, hidden_keys, may_pass, uploads};
 
 /// What an import does to a bucket, besides enabling its versioning.
 const ACTIONS: [BucketAction; 3] = [
@@ -306,11 +306,12 @@ impl Bucket<'_> {
             .await?;
         uploads::abort(service, &request, prefix).await?;
         // With a prefix, only some objects are wanted.
-        let gaps = if prefix.is_empty() {
-            self.settings(cursor).await?
-        } else {
-            Vec::new()
-        };
+        let mut gaps = Vec::new();
+        if prefix.is_empty() {
+            gaps = self.settings(cursor).await?;
+            let (access, listed) = (self.access().await?, cursor.listed_keys);
+            gaps.extend(hidden_keys::check(service, self.source, access.bucket(), listed).await?);
+        }
         let failures = self.omissions.record(Pass::Imported, objects, gaps).await?;
         if self.is_live {
             service

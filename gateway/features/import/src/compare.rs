@@ -42,7 +42,7 @@ use super::omissions::{BucketOmissions, FailedObjects, Pass};
 use super::record::ImportRecord;
 use super::step::load_of;
 use super::troubles::{Troubles, repeat};
-use super::{Import, MINIO_VOLUME, Specification, may_pass};
+use super::{Import, MINIO_VOLUME, Specification, hidden_keys, may_pass};
 
 /// The kind of job.
 #[derive(Debug)]
@@ -67,6 +67,9 @@ struct Cursor {
     has_versions: bool,
     #[serde(default)]
     failed: FailedObjects,
+    /// The keys that the source has listed so far. Earlier releases did not count them.
+    #[serde(default)]
+    listed_keys: Option<u64>,
 }
 
 /// Some keys of one store, in order, with their versions from the oldest to the newest.
@@ -361,7 +364,11 @@ impl Comparison {
             specification: &self.specification,
             job: work.name,
         };
-        let gaps = self.settings(targets, &mut tally).await?;
+        let mut gaps = self.settings(targets, &mut tally).await?;
+        if self.specification.prefix.is_empty() {
+            let (bucket, listed) = (self.access.bucket(), cursor.listed_keys);
+            gaps.extend(hidden_keys::check(work.service, self.source(), bucket, listed).await?);
+        }
         let objects = omissions.of_objects(Pass::Compared, &cursor.failed, failed);
         tally.failures = omissions.record(Pass::Compared, objects, gaps).await?;
         Ok(tally)
@@ -433,6 +440,9 @@ impl Comparison {
                     tally.failures.extend(compared.tally.failures);
                     tally.failures.extend(failure);
                     tally.changes.extend(compared.tally.changes);
+                    if !key.there.is_empty() {
+                        cursor.listed_keys = cursor.listed_keys.map(|keys| keys + 1);
+                    }
                     cursor.after.clone_from(&key.key);
                 }
                 if !work.goes_on().await {
@@ -567,6 +577,7 @@ impl Compare {
                 after: String::new(),
                 has_versions: step.source().has_versions().await?,
                 failed: FailedObjects::default(),
+                listed_keys: Some(0),
             },
         };
         let (mut tally, begun) = (Tally::default(), cursor.after.clone());

@@ -27,6 +27,7 @@ mod dry_run;
 mod encryption;
 mod handover;
 mod healing;
+mod hidden_keys;
 mod history;
 mod iam;
 mod import_all;
@@ -82,7 +83,8 @@ pub use self::import_all::MovedBuckets;
 use self::later::Changed;
 use self::live::Known;
 pub use self::minio_buckets::{
-    MeaningChange, change_bucket_policy, policy_for_minio_clients, sees_bucket_from_minio,
+    MeaningChange, change_bucket_policy, policy_for_minio_clients, policy_from_minio_client,
+    sees_bucket_from_minio,
 };
 use self::object::{Moved, Transfer};
 use self::omissions::{BucketOmissions, FailedObjects, Pass};
@@ -262,6 +264,9 @@ struct Cursor {
     /// The latest time among the listed versions.
     #[serde(default)]
     latest_listed_ms: u64,
+    /// The keys that the source has listed so far. Earlier releases did not count them.
+    #[serde(default)]
+    listed_keys: Option<u64>,
 }
 
 impl Cursor {
@@ -279,6 +284,7 @@ impl Cursor {
             failed: FailedObjects::default(),
             source_began_ms: None,
             latest_listed_ms: 0,
+            listed_keys: Some(0),
         }
     }
 
@@ -654,6 +660,9 @@ fn add(
 ) {
     let times = versions.iter().map(|version| version.modified.millis());
     cursor.latest_listed_ms = times.fold(cursor.latest_listed_ms, u64::max);
+    if !cursor.checks {
+        cursor.listed_keys = cursor.listed_keys.map(|keys| keys + 1);
+    }
     tally.objects += moved.objects;
     tally.bytes += moved.bytes;
     tally.skipped += moved.skipped;

@@ -151,6 +151,24 @@ pub enum MeaningChange {
     SwitchToAws,
 }
 
+/// Gives the grants of `sent` the condition back that [`policy_for_minio_clients`] has removed from those of `stored`.
+/// Otherwise users would get what a `Deny` withholds from anonymous clients.
+pub fn policy_from_minio_client(stored: Option<&BucketPolicy>, sent: BucketPolicy) -> BucketPolicy {
+    match (document(stored), document(Some(&sent))) {
+        (Some(stored), Some(new))
+            if stored.is_anonymous_only()
+                && !new.is_anonymous_only()
+                && !new.differs_from_minio()
+                && new.restrictions().is_some()
+                && new.restrictions() == stored.restrictions() =>
+        {
+            let text = new.for_anonymous_only();
+            BucketPolicy { text }
+        }
+        _ => sent,
+    }
+}
+
 /// Stores the policy that a client has sent, or deletes the policy.
 ///
 /// # Errors
@@ -202,14 +220,15 @@ pub async fn policy_for_minio_clients(
         return Ok(stored);
     };
     let record = ImportRecord::read(service, access.bucket()).await?;
-    let is_reversible = record.meaning(Some(&stored)).is_some_and(|meaning| {
-        meaning.is_imported(&policy)
-            || (policy.is_anonymous_only() && policy.restrictions().is_none())
-    });
-    if !is_reversible {
+    let meaning = record.meaning(Some(&stored));
+    let text = if meaning.is_some_and(|meaning| meaning.is_imported(&policy)) {
+        policy.for_minio()
+    } else if policy.is_anonymous_only() {
+        // The bucket has AWS's meaning by now, or another site has imported it.
+        policy.with_plain_grants()
+    } else {
         return Ok(stored);
-    }
-    let text = policy.for_minio();
+    };
     Ok(BucketPolicy { text })
 }
 
@@ -266,6 +285,29 @@ mod tests {
         }
         let from_aws = record_of_old_release("http://aws", &original);
         assert_eq!(from_aws.meaning(Some(&original)), None);
+    }
+
+    #[test]
+    fn mc_can_remove_the_grants_of_a_translated_policy_without_a_record() {
+        let statement = |effect: &str, action: &str| json!({ "Effect": effect, "Principal": "*", "Action": action, "Resource": "arn:aws:s3:::media/*" });
+        let statements = [
+            statement("Allow", "s3:GetObject"),
+            statement("Deny", "s3:PutObject"),
+        ];
+        let original = json!({ "Statement": statements }).to_string();
+        let text = cairn_minio::translate_setting("policy", &original);
+        let stored = BucketPolicy { text };
+
+        let text = document(Some(&stored)).unwrap().with_plain_grants();
+        let shown: serde_json::Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(shown["Statement"][0], statements[0]);
+        assert_ne!(shown["Statement"][1], statements[1]);
+        let sent_back = policy_from_minio_client(Some(&stored), BucketPolicy { text });
+        assert_eq!(sent_back, stored);
+
+        let binds_users = BucketPolicy { text: original };
+        let admitted = policy_from_minio_client(Some(&stored), binds_users.clone());
+        assert_eq!(admitted, binds_users);
     }
 
     #[test]

@@ -113,6 +113,8 @@ pub(crate) struct ImportRecord {
     pub(crate) exempt_job: String,
     /// Only a bucket from MinIO has this field. If an older gateway drops it, it is derived again where possible.
     pub(crate) policy_meaning: Option<PolicyMeaning>,
+    /// The most keys that a source has listed without counting more.
+    pub(crate) most_listed_keys: u64,
     pub(crate) handovers: Handovers,
 }
 

@@ -86,6 +86,18 @@ impl PolicyDocument {
         self.rewritten(without_anonymous_condition)
     }
 
+    /// Returns the policy without the anonymous condition in its public grants. Its restrictions keep the condition.
+    pub fn with_plain_grants(&self) -> String {
+        self.rewritten(|statement| {
+            let plain = without_anonymous_condition(statement);
+            if is_public_grant(&plain) {
+                plain
+            } else {
+                statement.clone()
+            }
+        })
+    }
+
     fn rewritten(&self, change: fn(&Value) -> Value) -> String {
         let mut document = self.0.clone();
         if let Some(old) = document.get_mut("Statement") {
