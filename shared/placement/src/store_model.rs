@@ -152,6 +152,7 @@ impl StoreModel<'_> {
         self.voters / 2 + 1
     }
 
+    /// Whether enough voters store new entries for a commit.
     pub fn has_quorum(&self) -> bool {
         self.current_voters.len() >= self.majority()
     }
