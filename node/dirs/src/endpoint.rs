@@ -98,7 +98,7 @@ pub fn is_noted(dir: &Path) -> bool {
 pub fn note(dir: &Path, url: &str) {
     let path = dir.join(FILE);
     let line = format!("{url}\n");
-    if std::fs::read_to_string(&path).is_ok_and(|kept| kept == line) {
+    if files::read_text(&path).is_ok_and(|kept| kept == line) {
         return;
     }
     if let Err(error) = files::replace(&path, line.as_bytes(), files::SECRET) {

@@ -450,7 +450,7 @@ fn are_in_step(fast: &Path, data: &Path) -> bool {
 }
 
 fn starts_in(dir: &Path) -> u64 {
-    let text = std::fs::read_to_string(dir.join(STARTS)).unwrap_or_default();
+    let text = files::read_text(&dir.join(STARTS)).unwrap_or_default();
     text.trim().parse().unwrap_or(0)
 }
 
@@ -498,7 +498,7 @@ pub(crate) fn were_ever_chosen(dir: &Path) -> bool {
 
 /// The note of a data directory, also if that had another path.
 fn any_note_in(dir: &Path) -> Option<ChoiceNote> {
-    toml::from_str(&std::fs::read_to_string(dir.join(NOTE)).ok()?).ok()
+    toml::from_str(&files::read_text(&dir.join(NOTE)).ok()?).ok()
 }
 
 /// The mark of the directories that a process uses.
@@ -512,7 +512,7 @@ fn owner(directories: &Directories) -> String {
 
 /// The mark in a directory, if it is intact.
 fn owner_of(dir: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(dir.join(OWNER)).ok()?;
+    let text = files::read_text(&dir.join(OWNER)).ok()?;
     (text.ends_with('\n') && !text.contains('\0')).then_some(text)
 }
 

@@ -172,7 +172,7 @@ pub fn plan(
     };
     let mut used = survey.used_before();
     let pending = used.iter().find_map(|dir| {
-        let text = std::fs::read_to_string(dir.join(PLANNED_CODING)).ok()?;
+        let text = files::read_text(&dir.join(PLANNED_CODING)).ok()?;
         let (coding, domain) = text.trim().split_once(' ')?;
         let (coding, domain) = (Coding::parse(coding).ok()?, DomainLevel::from_name(domain)?);
         Some(Scheme { coding, domain })

@@ -321,7 +321,7 @@ fn seen(dirs: &[PathBuf]) -> Option<BTreeSet<PathBuf>> {
 
 /// The list in one directory, unless it was cut short or overwritten with zeros.
 fn list_in(dir: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(dir.join(SEEN)).ok()?;
+    let text = files::read_text(&dir.join(SEEN)).ok()?;
     (text.ends_with('\n') && !text.contains('\0')).then_some(text)
 }
 

@@ -3,8 +3,9 @@
 //! Up to release 0.5.0, the file has only the name, and the folder has the only index. Those releases remove or replace a
 //! pointer to a mirror before they change the index, so the mirror is not found afterwards.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+
+use cairn_host::files;
 
 use crate::layout::INDEX;
 
@@ -19,7 +20,7 @@ pub(crate) fn is_name(name: &str) -> bool {
 
 /// The name in the pointer of a data directory, if it follows this `prefix`.
 pub(crate) fn pointer_of(data: &Path, prefix: &str) -> Option<String> {
-    let text = fs::read_to_string(data.join(POINTER)).ok()?;
+    let text = files::read_text(&data.join(POINTER)).ok()?;
     let name = text.strip_prefix(prefix).filter(|name| is_name(name));
     name.map(str::to_owned)
 }

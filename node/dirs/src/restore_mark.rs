@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cairn_host::Fatal;
+use cairn_host::{Fatal, files};
 use serde::{Deserialize, Serialize};
 
 /// The file that marks an unfinished restore.
@@ -21,7 +21,7 @@ pub struct Mark {
 pub fn mark_in(dir: &Path) -> Option<Mark> {
     let path = dir.join(MARK);
     path.exists().then(|| {
-        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        let text = files::read_text(&path).unwrap_or_default();
         toml::from_str(&text).unwrap_or_default()
     })
 }

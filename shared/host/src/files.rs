@@ -26,6 +26,11 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     written.inspect_err(|error| io_errors::note(path, error))
 }
 
+/// Reads a small file that Cairn has written.
+pub fn read_text(path: &Path) -> io::Result<String> {
+    dir_probe::call(path, |path| std::fs::read_to_string(path))
+}
+
 /// Removes a file. On a frozen file system, even the removal of a missing file blocks.
 pub fn remove(path: &Path) -> io::Result<()> {
     dir_probe::call(path, |path| std::fs::remove_file(path))

@@ -140,12 +140,14 @@ pub fn pem(path: &Path) -> Result<Vec<u8>, Fatal> {
 }
 
 fn load(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let file = File::open(path)?;
-    if file.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_LEN_MAX {
-        return Err(io::Error::other("it is longer than 16 MiB"));
-    }
-    Ok(bytes)
+    crate::dir_probe::call(path, |path| {
+        let mut bytes = Vec::new();
+        let file = File::open(path)?;
+        if file.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_LEN_MAX {
+            return Err(io::Error::other("it is longer than 16 MiB"));
+        }
+        Ok(bytes)
+    })
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ pub(super) enum FileState {
 }
 
 pub(super) fn state(dir: &Path) -> Result<FileState, Fatal> {
-    let text = match std::fs::read_to_string(dir.join(FILE)) {
+    let text = match files::read_text(&dir.join(FILE)) {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(FileState::Missing),
         Err(error) if is_damage(&error) => return Ok(FileState::Damaged),

@@ -302,7 +302,7 @@ impl NodeDir {
 
     fn get(&self, name: &str) -> Result<String, Fatal> {
         let path = self.dir.join(name);
-        std::fs::read_to_string(&path).map_err(|error| Fatal::new(path.display(), error))
+        files::read_text(&path).map_err(|error| Fatal::new(path.display(), error))
     }
 
     fn damaged(&self, name: &str, error: &dyn std::fmt::Display) -> Fatal {

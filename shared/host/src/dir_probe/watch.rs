@@ -159,6 +159,8 @@ mod tests {
             disk.open("log", OpenMode::CreateNew, Access::Buffered)
                 .unwrap()
         });
+        let note = dirs[1].join("note");
+        files::replace(&note, b"text", files::OPEN).unwrap();
         let (thaw, mut attempts) = (Arc::new(Barrier::new(3)), 0);
         let step = async || {
             attempts += 1;
@@ -176,7 +178,8 @@ mod tests {
         thaw.wait();
         let error = on_hung.write_at(b"late", 0).unwrap_err();
         assert_eq!(errno_of(&error), Some(Errno::IO));
-        assert!(files::replace(&dirs[1].join("note"), b"", files::OPEN).is_err());
+        assert!(files::replace(&note, b"", files::OPEN).is_err());
+        assert!(files::read_text(&note).is_err() && crate::text::read(&note).is_err());
         files::replace(&dirs[0].join("note"), b"", files::OPEN).unwrap();
         on_healthy.write_at(b"entry", 1).unwrap();
         let mut read = [9; 8];
@@ -184,6 +187,6 @@ mod tests {
         assert_eq!(read, *b"\0entry\x09\x09");
 
         drop(watch);
-        files::replace(&dirs[1].join("note"), b"", files::OPEN).unwrap();
+        assert_eq!(files::read_text(&note).unwrap(), "text");
     }
 }
