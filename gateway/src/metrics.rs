@@ -15,7 +15,7 @@ pub(crate) mod processes;
 mod repair;
 mod usage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use cairn_model::NodeId;
 use cairn_model::quota::QuotaHolder;
 use cairn_s3::Timestamp;
 use cairn_service::cluster::ClusterInfo;
-use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry, catalog};
+use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Metric, Registry, catalog};
 use cairn_world::{read_lock, write_lock};
 
 use cairn_wire::metadata::{NodeHealth, StatusAnswer};
@@ -130,9 +130,7 @@ impl Metrics {
 
     /// Updates the metrics of the sessions.
     pub(crate) fn show(&self, now: &Occupied) {
-        let shown = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-        self.sessions
-            .set(i64::try_from(now.sessions).unwrap_or(i64::MAX));
+        self.sessions.set(shown(now.sessions));
         self.held.set(shown(now.bytes));
         self.oldest.set(shown(now.oldest.as_secs()));
         self.oldest_held.set(shown(now.oldest_bytes));
@@ -157,7 +155,7 @@ impl Metrics {
     /// Replaces the metrics of the repair and of the capacity. `None` removes them, because they are not known.
     pub(crate) fn show_repair(&self, cluster: Option<&ClusterInfo>) {
         let repair = cluster.and_then(|cluster| cluster.repair.as_ref());
-        repair::show(&self.registry, repair.map(|repair| &repair.state));
+        repair::show(&self.registry, repair);
         let capacity = cluster.and_then(|cluster| cluster.capacity.as_ref());
         repair::show_capacity(&self.registry, capacity);
         let tolerance = cluster.and_then(|cluster| cluster.tolerance.as_ref());
@@ -180,6 +178,32 @@ impl Metrics {
     pub(crate) fn registry(&self) -> &Arc<Registry> {
         &self.registry
     }
+}
+
+/// The value of a gauge for a number.
+fn shown(number: impl TryInto<i64>) -> i64 {
+    number.try_into().unwrap_or(i64::MAX)
+}
+
+/// Replaces all series of a metric. Each has the values of its labels and its number.
+fn replace<const N: usize>(
+    registry: &Registry,
+    metric: &Metric<Gauge, N>,
+    series: impl IntoIterator<Item = ([String; N], impl TryInto<i64>)>,
+) {
+    let mut kept = BTreeSet::new();
+    for (values, number) in series {
+        let gauge = metric.series(registry, values.each_ref().map(String::as_str));
+        gauge.set(shown(number));
+        kept.insert(Vec::from(values));
+    }
+    metric.retain(registry, &kept);
+}
+
+/// The labels `node` and `address` of a process.
+fn node_labels(node: u64, addresses: &BTreeMap<NodeId, String>) -> [String; 2] {
+    let address = addresses.get(&NodeId(node)).cloned();
+    [format!("{node:016x}"), address.unwrap_or_default()]
 }
 
 #[cfg(test)]

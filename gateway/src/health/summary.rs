@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use cairn_api::states::{HealthCause, HealthState};
 use cairn_api::status::LESS_TOLERANT;
 use cairn_model::{DiskId, limits};
-use cairn_service::cluster::RepairInfo;
+use cairn_service::cluster::repair;
 use cairn_wire::jobs::METADATA_REPAIR;
 use cairn_wire::metadata as wire;
 use serde_json::{Map, Value};
@@ -95,7 +95,7 @@ impl LeaderReport {
         };
         let stalled = status.commits_stalled.then_some(COMMITS_STALLED);
         let refuses_all = stalled.or(state.clock_refuses_writes.then_some(CLOCK_REFUSES));
-        let full = RepairInfo::metadata_full(state).map(|text| HealthReason::new(space, text));
+        let full = repair::metadata_full(state).map(|text| HealthReason::new(space, text));
         Self {
             least_spare: state.least_spare,
             refusal: refuses_all.map(HealthReason::from).or(full),
@@ -103,7 +103,7 @@ impl LeaderReport {
             lacks_voter: status.nodes.iter().any(is_silent_voter)
                 || status.stalled.iter().any(|id| status.voters.contains(id))
                 || !status.rejoining.is_empty(),
-            has_lost_data: RepairInfo::lost(state).chunks > 0,
+            has_lost_data: repair::lost(state).chunks > 0,
             has_damaged_rows: state.tasks.iter().any(|task| task.name == METADATA_REPAIR),
             counted_away: away.collect(),
         }

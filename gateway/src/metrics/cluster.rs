@@ -11,10 +11,12 @@ use cairn_model::NodeId;
 use cairn_service::cluster::is_ready;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_wire::metadata::{
-    ChangeLogStatus, CheckKind, CheckProgress, ClockStatus, DiskStatus, MarkStatus, NodeStatus,
-    RaftStatus, Rollback, StatusAnswer, WorkStatus,
+    ChangeLogStatus, CheckKind, CheckProgress, ClockStatus, MarkStatus, RaftStatus, Rollback,
+    StatusAnswer, WorkStatus,
 };
 use cairn_wire::rollbacks::disks_in;
+
+use super::{node_labels, replace, shown};
 
 /// A gauge without labels, and its value.
 type Plain = (Metric<Gauge, 0>, u64);
@@ -65,13 +67,7 @@ pub(super) fn show(
         metric.series(registry, []).set(shown(value));
     }
     show_checks(registry, &status.checks);
-    show_nodes(registry, status);
-    show_scrubs(registry, &status.nodes);
-    show_places(registry, &status.nodes, addresses);
-}
-
-fn shown(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
+    show_nodes(registry, status, addresses);
 }
 
 fn members(status: &StatusAnswer) -> Vec<Plain> {
@@ -152,85 +148,60 @@ fn show_checks(registry: &Registry, checks: &[CheckProgress]) {
     }
 }
 
-/// Updates the metrics of nodes and disks, and removes the series of those that are gone.
-fn show_nodes(registry: &Registry, status: &StatusAnswer) {
-    let (mut named, mut held) = (BTreeSet::new(), BTreeSet::new());
+/// Replaces the series of nodes and disks. A disk whose node does not report its scrub has no series for that.
+fn show_nodes(registry: &Registry, status: &StatusAnswer, addresses: &BTreeMap<NodeId, String>) {
     let stale: BTreeSet<_> = disks_in(&status.rollbacks, Rollback::Stale).collect();
+    let (mut silences, mut places) = (Vec::new(), Vec::new());
+    let (mut disks, mut scrubs) = (Vec::new(), Vec::new());
     for node in &status.nodes {
-        let name = format!("{:016x}", node.node);
-        let silent = catalog::NODE_SILENT_SECONDS.series(registry, [&name]);
-        silent.set(shown(node.silent_ms / 1_000));
-        for disk in node.disks.iter().filter(|disk| !disk.disk.is_empty()) {
-            let id = hex(disk);
-            let is_ready = is_ready(node, disk).unwrap_or_default();
-            let is_stale = stale.contains(&disk.disk);
-            let values = [is_ready.into(), is_stale.into(), disk.free, disk.total];
-            for (metric, value) in DISKS.into_iter().zip(values) {
-                metric.series(registry, [&name, &id]).set(shown(value));
-            }
-            held.insert(vec![name.clone(), id]);
-        }
-        named.insert(vec![name]);
-    }
-    catalog::NODE_SILENT_SECONDS.retain(registry, &named);
-    for metric in DISKS {
-        metric.retain(registry, &held);
-    }
-}
-
-/// Updates the metrics of scrubbing. A disk whose node does not report them has no series.
-fn show_scrubs(registry: &Registry, nodes: &[NodeStatus]) {
-    let mut held = BTreeSet::new();
-    for node in nodes {
-        let name = format!("{:016x}", node.node);
+        let [name, address] = node_labels(node.node, addresses);
+        silences.push(([name.clone()], node.silent_ms / 1_000));
         for disk in &node.disks {
-            let Some(scrub) = &disk.scrub else {
-                continue;
-            };
-            let id = hex(disk);
-            let values = [
-                // The data goes on ageing while its node is silent.
-                scrub.age_seconds.saturating_add(node.silent_ms / 1_000),
-                scrub.period_seconds,
-                scrub.left_bytes,
-                scrub.damaged,
-                scrub.inaccessible,
-            ];
-            for (metric, value) in SCRUBS.into_iter().zip(values) {
-                metric.series(registry, [&name, &id]).set(shown(value));
+            let id = hex::encode(&disk.disk);
+            if let Some(scrub) = &disk.scrub {
+                let values = [
+                    // The data goes on ageing while its node is silent.
+                    scrub.age_seconds.saturating_add(node.silent_ms / 1_000),
+                    scrub.period_seconds,
+                    scrub.left_bytes,
+                    scrub.damaged,
+                    scrub.inaccessible,
+                ];
+                scrubs.push(([name.clone(), id.clone()], values));
             }
-            held.insert(vec![name.clone(), id]);
+            if !disk.disk.is_empty() {
+                let is_ready = is_ready(node, disk).unwrap_or_default();
+                let is_stale = stale.contains(&disk.disk);
+                let values = [is_ready.into(), is_stale.into(), disk.free, disk.total];
+                disks.push(([name.clone(), id.clone()], values));
+                let place = [&name, &id, &disk.directory, &address];
+                places.push((place.map(String::clone), 1));
+            }
         }
     }
-    for metric in SCRUBS {
-        metric.retain(registry, &held);
-    }
+    replace(registry, &catalog::NODE_SILENT_SECONDS, silences);
+    replace(registry, &catalog::DISK_INFO, places);
+    replace_each(registry, DISKS, &disks);
+    replace_each(registry, SCRUBS, &scrubs);
 }
 
-/// Updates the places of the disks. The directory of an unreported disk is unknown.
-fn show_places(registry: &Registry, nodes: &[NodeStatus], addresses: &BTreeMap<NodeId, String>) {
-    let mut held = BTreeSet::new();
-    for node in nodes {
-        let name = format!("{:016x}", node.node);
-        let address = addresses.get(&NodeId(node.node));
-        let address = address.map(String::as_str).unwrap_or_default();
-        for disk in node.disks.iter().filter(|disk| !disk.disk.is_empty()) {
-            let id = hex(disk);
-            let labels = [name.as_str(), &id, &disk.directory, address];
-            catalog::DISK_INFO.series(registry, labels).set(1);
-            held.insert(labels.map(str::to_owned).to_vec());
-        }
+/// Replaces the series of several metrics. Each row has the labels of a disk, and a value for each metric.
+fn replace_each<const N: usize>(
+    registry: &Registry,
+    metrics: [Metric<Gauge, 2>; N],
+    rows: &[([String; 2], [u64; N])],
+) {
+    for (column, metric) in metrics.iter().enumerate() {
+        let rows = rows.iter();
+        let series = rows.filter_map(|(labels, row)| Some((labels.clone(), *row.get(column)?)));
+        replace(registry, metric, series);
     }
-    catalog::DISK_INFO.retain(registry, &held);
-}
-
-fn hex(disk: &DiskStatus) -> String {
-    hex::encode(&disk.disk)
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use cairn_wire::metadata::{DiskStatus, NodeStatus};
 
     use super::*;
 

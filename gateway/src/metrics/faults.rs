@@ -1,10 +1,12 @@
 //! Metrics of what the processes report about their own health.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use cairn_model::NodeId;
 use cairn_telemetry::{Registry, catalog};
 use cairn_wire::metadata::NodeHealth;
+
+use super::{node_labels, replace};
 
 /// Replaces the series of faults and of clocks.
 pub(super) fn show(
@@ -12,28 +14,20 @@ pub(super) fn show(
     processes: &[NodeHealth],
     addresses: &BTreeMap<NodeId, String>,
 ) {
-    let (mut faults, mut clocks) = (BTreeSet::new(), BTreeSet::new());
+    let (mut faults, mut clocks) = (Vec::new(), Vec::new());
     for process in processes {
         let Some(health) = &process.health else {
             continue;
         };
-        let node = format!("{:016x}", process.node);
-        let address = addresses.get(&NodeId(process.node));
-        let address = address.map(String::as_str).unwrap_or_default();
+        let [node, address] = node_labels(process.node, addresses);
         for fault in &health.faults {
-            let labels = [node.as_str(), address, &fault.kind, &fault.part];
-            catalog::FAULT.series(registry, labels).set(1);
-            faults.insert(labels.map(str::to_owned).to_vec());
+            let labels = [&node, &address, &fault.kind, &fault.part];
+            faults.push((labels.map(String::clone), 1));
         }
-        if let Some(ahead_ms) = health.clock_ahead_ms {
-            let labels = [node.as_str(), address];
-            let offset = catalog::NODE_CLOCK_OFFSET_MILLISECONDS.series(registry, labels);
-            offset.set(ahead_ms);
-            clocks.insert(labels.map(str::to_owned).to_vec());
-        }
+        clocks.extend(health.clock_ahead_ms.map(|ms| ([node, address], ms)));
     }
-    catalog::FAULT.retain(registry, &faults);
-    catalog::NODE_CLOCK_OFFSET_MILLISECONDS.retain(registry, &clocks);
+    replace(registry, &catalog::FAULT, faults);
+    replace(registry, &catalog::NODE_CLOCK_OFFSET_MILLISECONDS, clocks);
 }
 
 #[cfg(test)]

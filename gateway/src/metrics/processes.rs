@@ -6,6 +6,8 @@ use cairn_model::NodeId;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_wire::metadata::{NodeHealth, ProcessUsage};
 
+use super::{node_labels, replace, shown};
+
 /// A value that is exported for this process under its conventional name, and for each node.
 struct UsageGauge {
     own: Metric<Gauge, 0>,
@@ -36,12 +38,6 @@ const GAUGES: [UsageGauge; 4] = [
     },
 ];
 
-impl UsageGauge {
-    fn value(&self, usage: &ProcessUsage) -> i64 {
-        i64::try_from((self.read)(usage)).unwrap_or(i64::MAX)
-    }
-}
-
 fn cpu_nanos(usage: &ProcessUsage) -> u64 {
     usage.cpu_ms.saturating_mul(1_000_000)
 }
@@ -49,7 +45,10 @@ fn cpu_nanos(usage: &ProcessUsage) -> u64 {
 /// Updates the series of this process.
 pub(crate) fn show_own(registry: &Registry, usage: &ProcessUsage) {
     for gauge in GAUGES {
-        gauge.own.series(registry, []).set(gauge.value(usage));
+        gauge
+            .own
+            .series(registry, [])
+            .set(shown((gauge.read)(usage)));
     }
     let cpu = catalog::PROCESS_CPU_SECONDS_TOTAL.series(registry, []);
     cpu.raise_to(cpu_nanos(usage));
@@ -61,28 +60,21 @@ pub(super) fn show_nodes(
     reports: &[NodeHealth],
     addresses: &BTreeMap<NodeId, String>,
 ) {
-    let mut shown = BTreeSet::new();
-    for report in reports {
-        let Some(usage) = report.health.as_ref().and_then(|health| health.process) else {
-            continue;
-        };
-        let node = format!("{:016x}", report.node);
-        let address = addresses.get(&NodeId(report.node));
-        let labels = [node.as_str(), address.map_or("", String::as_str)];
-        for gauge in GAUGES {
-            gauge
-                .of_node
-                .series(registry, labels)
-                .set(gauge.value(&usage));
-        }
-        let cpu = catalog::NODE_CPU_SECONDS_TOTAL.series(registry, labels);
+    let usages = reports.iter().filter_map(|report| {
+        let usage = report.health.as_ref()?.process?;
+        Some((node_labels(report.node, addresses), usage))
+    });
+    for UsageGauge { of_node, read, .. } in GAUGES {
+        let series = usages.clone().map(|(labels, usage)| (labels, read(&usage)));
+        replace(registry, &of_node, series);
+    }
+    let mut kept = BTreeSet::new();
+    for ([node, address], usage) in usages {
+        let cpu = catalog::NODE_CPU_SECONDS_TOTAL.series(registry, [&node, &address]);
         cpu.mirror(cpu_nanos(&usage));
-        shown.insert(labels.map(str::to_owned).to_vec());
+        kept.insert(vec![node, address]);
     }
-    for gauge in GAUGES {
-        gauge.of_node.retain(registry, &shown);
-    }
-    catalog::NODE_CPU_SECONDS_TOTAL.retain(registry, &shown);
+    catalog::NODE_CPU_SECONDS_TOTAL.retain(registry, &kept);
 }
 
 #[cfg(test)]

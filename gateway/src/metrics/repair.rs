@@ -2,27 +2,15 @@
 //!
 //! A value that is not known has no series. An old value or a 0 would say that all is well.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use cairn_api::cluster::Tolerance;
-use cairn_service::cluster::{CapacityInfo, REMEDIES, RepairInfo, UnusableReason};
+use cairn_api::cluster::{Capacity, Tolerance};
+use cairn_placement::capacity::UnusableReason;
+use cairn_service::cluster::repair::{REMEDIES, lacks_shards, lost_bytes, recoding_bytes};
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_wire::metadata::RepairAnswer;
 
-/// Replaces all series of a metric. Each has the values of its labels and its number.
-fn replace<const N: usize>(
-    registry: &Registry,
-    metric: &Metric<Gauge, N>,
-    series: impl IntoIterator<Item = ([String; N], u64)>,
-) {
-    let mut kept = BTreeSet::new();
-    for (values, number) in series {
-        let gauge = metric.series(registry, values.each_ref().map(String::as_str));
-        gauge.set(i64::try_from(number).unwrap_or(i64::MAX));
-        kept.insert(Vec::from(values));
-    }
-    metric.retain(registry, &kept);
-}
+use super::replace;
 
 /// Replaces the series of a metric without labels.
 fn set(registry: &Registry, metric: &Metric<Gauge, 0>, number: Option<u64>) {
@@ -72,7 +60,7 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
         ("repair", counted.map(|state| state.repair_bytes)),
         ("waiting", counted.map(|state| state.waiting_bytes)),
         ("balance", counted.map(|state| state.balance_bytes)),
-        ("recoding", counted.map(RepairInfo::recoding_bytes)),
+        ("recoding", counted.map(recoding_bytes)),
     ];
     set_each(registry, &catalog::REPAIR_LEFT_BYTES, bytes);
     let repair = counted.and_then(|state| {
@@ -81,7 +69,7 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
     });
     let all = counted.and_then(|state| {
         let bytes = state.repair_bytes.saturating_add(state.waiting_bytes);
-        let bytes = bytes.saturating_add(state.balance_bytes + RepairInfo::recoding_bytes(state));
+        let bytes = bytes.saturating_add(state.balance_bytes + recoding_bytes(state));
         seconds_left(bytes, state.all_ends_in_ms)
     });
     set_each(
@@ -126,7 +114,7 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
 fn show_protection(registry: &Registry, counted: Option<&RepairAnswer>) {
     let by_spare = counted.map(protection).unwrap_or_default();
     replace(registry, &catalog::PROTECTION_BYTES, by_spare);
-    let lost = counted.and_then(RepairInfo::lost_bytes);
+    let lost = counted.and_then(lost_bytes);
     set(registry, &catalog::LOST_BYTES, lost);
 }
 
@@ -143,7 +131,7 @@ fn protection(answer: &RepairAnswer) -> BTreeMap<[String; 2], u64> {
     let labels = |spare: i32, state: &str| [spare.max(-1).to_string(), state.to_owned()];
     let mut series = BTreeMap::from([(labels(-1, "degraded"), 0), (labels(0, "degraded"), 0)]);
     for data in &answer.protection {
-        let is_whole = !RepairInfo::lacks_shards(data);
+        let is_whole = !lacks_shards(data);
         let state = if is_whole { "whole" } else { "degraded" };
         let bytes: &mut u64 = series.entry(labels(data.spare, state)).or_default();
         *bytes = bytes.saturating_add(data.bytes);
@@ -152,21 +140,14 @@ fn protection(answer: &RepairAnswer) -> BTreeMap<[String; 2], u64> {
 }
 
 /// Updates the metrics of the capacity.
-pub(super) fn show_capacity(registry: &Registry, capacity: Option<&CapacityInfo>) {
-    let room = capacity.map(|capacity| &capacity.room);
-    set(
-        registry,
-        &catalog::CAPACITY_BYTES,
-        room.map(|room| room.objects),
-    );
-    set(
-        registry,
-        &catalog::CAPACITY_FREE_BYTES,
-        room.map(|room| room.free),
-    );
+pub(super) fn show_capacity(registry: &Registry, capacity: Option<&Capacity>) {
+    let objects = capacity.map(|capacity| capacity.object_bytes);
+    set(registry, &catalog::CAPACITY_BYTES, objects);
+    let free = capacity.map(|capacity| capacity.free_bytes);
+    set(registry, &catalog::CAPACITY_FREE_BYTES, free);
     let unusable = UnusableReason::ALL.map(|reason| {
-        let bytes = room.map(|room| {
-            let found = room.unusable.iter().find(|one| one.reason == reason);
+        let bytes = capacity.map(|room| {
+            let found = room.unusable.iter().find(|one| one.reason == reason.name());
             found.map_or(0, |found| found.bytes)
         });
         (reason.name(), bytes)

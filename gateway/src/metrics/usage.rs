@@ -2,11 +2,11 @@
 //!
 //! A store can have millions of buckets, so only the largest ones have series.
 
-use std::collections::BTreeSet;
-
 use cairn_api::usage::Usage;
 use cairn_model::quota::QuotaHolder;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
+
+use super::replace;
 
 /// A gauge, and how to read its value. Without a value there is no series.
 type Series = (Metric<Gauge, 1>, fn(&Usage) -> Option<u64>);
@@ -41,16 +41,8 @@ pub(super) fn show(registry: &Registry, holders: QuotaHolder, usages: &[Usage]) 
         QuotaHolder::Account => OF_ACCOUNTS.as_slice(),
     };
     for (metric, value) in series {
-        let mut shown = BTreeSet::new();
-        for usage in usages {
-            let Some(value) = value(usage) else {
-                continue;
-            };
-            let gauge = metric.series(registry, [&usage.name]);
-            gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
-            shown.insert(vec![usage.name.clone()]);
-        }
-        metric.retain(registry, &shown);
+        let of = |usage: &Usage| Some(([usage.name.clone()], value(usage)?));
+        replace(registry, metric, usages.iter().filter_map(of));
     }
 }
 

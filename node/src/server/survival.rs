@@ -32,9 +32,10 @@ pub(super) async fn await_forming(metadata: &dyn MetadataService, peers: usize, 
         let Ok(info) = cluster_info(metadata).await else {
             return;
         };
-        let voters = info.nodes.iter().filter(|node| node.votes).count();
+        let nodes = &info.cluster.nodes;
+        let voters = nodes.iter().filter(|node| info.votes(node)).count();
         let has_table = info.disks.iter().any(|disk| disk.partitions > 0);
-        if has_table && info.nodes.len() >= peers && voters >= peers.min(VOTERS_LEAST) {
+        if has_table && nodes.len() >= peers && voters >= peers.min(VOTERS_LEAST) {
             return;
         }
         clock.sleep(Duration::from_secs(1)).await;

@@ -49,6 +49,20 @@ pub struct Voters {
     pub missing: Vec<String>,
     /// The nodes of the other voters.
     pub current: Vec<u64>,
+    /// The nodes of the missing voters that do not report at all.
+    pub offline: Vec<u64>,
+}
+
+impl Voters {
+    /// The number of voters that the cluster can lose while none is missing.
+    fn losses(&self) -> usize {
+        self.all.saturating_sub(1) / 2
+    }
+
+    /// The number of voters that the cluster can lose now. `None` if the current voters are no majority.
+    pub fn reserve(&self) -> Option<usize> {
+        self.losses().checked_sub(self.missing.len())
+    }
 }
 
 /// The shards that are known to be missing, whether all disks answer or not.
@@ -268,15 +282,15 @@ impl Survival {
     /// What the metadata of a cluster survives.
     #[must_use]
     pub fn metadata(&self) -> Option<String> {
-        let Voters { all, missing, .. } = self.voters.as_ref()?;
-        let all = *all;
-        let now = match majority_losses(all).checked_sub(missing.len()) {
-            _ if missing.is_empty() => String::new(),
+        let voters = self.voters.as_ref()?;
+        let all = voters.all;
+        let now = match voters.reserve() {
+            _ if voters.missing.is_empty() => String::new(),
             None => " when it is whole. Now too many are missing".to_owned(),
             Some(0) => " when it is whole. Now it survives no loss".to_owned(),
             Some(left) => format!(" when it is whole. Now it survives the loss of {left}"),
         };
-        Some(match (all, majority_losses(all)) {
+        Some(match (all, voters.losses()) {
             (0, _) => return None,
             (1, _) => {
                 "metadata: there is 1 voter, and the cluster stops while it is away".to_owned()
@@ -305,25 +319,6 @@ impl Survival {
         warnings
     }
 
-    /// The warnings about failures that the state of no single disk or node shows.
-    pub fn store_warnings(&self) -> Vec<String> {
-        let weakened = self
-            .codings
-            .old
-            .iter()
-            .filter(|old| old.spare < 0)
-            .map(|old| self.old_coding(old));
-        [
-            self.older_metadata(),
-            self.missing_voters(),
-            self.incomplete_chunks(),
-        ]
-        .into_iter()
-        .flatten()
-        .chain(weakened)
-        .collect()
-    }
-
     /// The warnings about the way in which the store was set up.
     pub fn layout_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.few_voters());
@@ -337,7 +332,8 @@ impl Survival {
         warnings
     }
 
-    fn old_coding(&self, old: &OldCoding) -> String {
+    /// The warning about data that waits for its recoding.
+    pub fn old_coding(&self, old: &OldCoding) -> String {
         let state = match usize::try_from(old.spare) {
             Err(_) => "some of it cannot be read now, which keeps the re-encoding from ending. `cairn admin lost` lists the objects to upload again or to delete".to_owned(),
             Ok(0) => format!("does not survive the loss of {}", self.part.count(1)),
@@ -375,7 +371,8 @@ impl Survival {
         ))
     }
 
-    fn older_metadata(&self) -> Option<String> {
+    /// The warning about metadata that has gone back in time.
+    pub fn older_metadata(&self) -> Option<String> {
         let names = names(&self.rollbacks.ahead)?;
         let stop = match self.voters {
             Some(_) => "stop all voters, and run `cairn restore DIR` on one of them",
@@ -398,7 +395,8 @@ impl Survival {
         })
     }
 
-    fn incomplete_chunks(&self) -> Option<String> {
+    /// The warning about chunks that wait for their repair.
+    pub fn incomplete_chunks(&self) -> Option<String> {
         let number = match self.repair.chunks {
             0 => return None,
             most if most >= limits::STATUS_COUNT_MAX as u64 => format!("at least {most}"),
@@ -438,11 +436,11 @@ impl Survival {
         })
     }
 
-    fn missing_voters(&self) -> Option<String> {
+    /// The warning about voters that do not answer.
+    pub fn missing_voters(&self) -> Option<String> {
         let voters = self.voters.as_ref()?;
         let names = names(&voters.missing)?;
-        let left = majority_losses(voters.all).checked_sub(voters.missing.len());
-        let further = match left {
+        let further = match voters.reserve() {
             // Only a majority can give the answers from which this warning is made, so it is not lost yet.
             None => {
                 "The others are no majority, so writes fail or can fail at any moment. Start them again"
@@ -452,11 +450,6 @@ impl Survival {
         };
         Some(format!("voters that do not answer: {names}. {further}"))
     }
-}
-
-/// The number of voters that the cluster can lose and keep a majority.
-fn majority_losses(voters: usize) -> usize {
-    voters.saturating_sub(1) / 2
 }
 
 /// Joins names, of which a warning has a limited number.
@@ -527,7 +520,7 @@ mod tests {
             voters: Some(Voters {
                 all: voters,
                 missing,
-                current: Vec::new(),
+                ..Voters::default()
             }),
             ..server(4, 2, 6)
         }

@@ -362,36 +362,33 @@ impl NamedCluster<'_> {
 
     /// The missing voters and shards, unless an offline machine or disk explains them.
     fn of_redundancy(&self, survival: &Survival) -> Vec<Problem> {
-        let (cluster, mut unexplained) = (self.cluster, survival.clone());
-        let mut found = Vec::new();
-        let is_offline = |voter: &String| {
-            let mut missed = cluster.nodes.iter().filter(|node| self.is_missed(node));
-            missed.any(|node| *voter == node.address || voter.contains(&node.id))
+        let (cluster, mut found) = (self.cluster, Vec::new());
+        let mut warnings = Vec::from_iter(survival.older_metadata());
+        let is_missed = |voter: &&u64| {
+            let id = format!("{voter:016x}");
+            let mut nodes = cluster.nodes.iter();
+            nodes.any(|node| node.id == id && self.is_missed(node))
         };
-        if let Some(voters) = &mut unexplained.voters
-            && voters.missing.iter().all(is_offline)
+        if let Some(voters) = &survival.voters
+            && voters.offline.iter().filter(is_missed).count() < voters.missing.len()
         {
-            voters.missing.clear();
+            warnings.extend(survival.missing_voters());
         }
-        if survival.repair.chunks > 0 && survival.losses_now().is_some() {
-            if cluster.is_only_moving_data() {
-                let title = format!(
-                    "Data is being moved, and chunks wait for a shard: {}",
-                    survival.repair.chunks
-                );
-                let text = "Cairn adds the shards by itself. Keep all disks online until then.";
-                found.push(ProblemKind::DataMovement.problem(Notice, title, text));
-                unexplained.repair.chunks = 0;
-            } else if survival.incomplete > 0 {
-                unexplained.repair.chunks = 0;
-            }
+        let is_readable = survival.losses_now().is_some();
+        if survival.repair.chunks > 0 && is_readable && cluster.is_only_moving_data() {
+            let title = format!(
+                "Data is being moved, and chunks wait for a shard: {}",
+                survival.repair.chunks
+            );
+            let text = "Cairn adds the shards by itself. Keep all disks online until then.";
+            found.push(ProblemKind::DataMovement.problem(Notice, title, text));
+        } else if !is_readable || survival.incomplete == 0 {
+            warnings.extend(survival.incomplete_chunks());
         }
-        let warnings = unexplained.store_warnings();
-        found.extend(
-            warnings
-                .iter()
-                .map(|text| ProblemKind::Redundancy.warning(Warning, text)),
-        );
+        let unreadable = survival.codings.old.iter().filter(|old| old.spare < 0);
+        warnings.extend(unreadable.map(|old| survival.old_coding(old)));
+        let problem = |text: &String| ProblemKind::Redundancy.warning(Warning, text);
+        found.extend(warnings.iter().map(problem));
         found
     }
 }

@@ -47,8 +47,7 @@ pub(crate) fn report(
     );
     let used: u64 = disks.0.iter().map(|(_, report)| report.used).sum();
 
-    let chunks = cluster.repair.as_ref().map(|repair| &repair.state);
-    let chunks = chunks.filter(|state| !state.counting);
+    let chunks = cluster.repair.as_ref().filter(|state| !state.counting);
     let (total, chunk_bytes) = (
         contents.total(),
         chunks.map_or(0, |state| state.chunk_bytes),
@@ -223,7 +222,7 @@ impl IncludedDisks<'_> {
         let Some((disk, report)) = self.0.iter().max_by_key(|(_, report)| of_disk(report)) else {
             return holder;
         };
-        let node = cluster.nodes.iter().find(|node| node.id == disk.node);
+        let node = cluster.node(disk.node);
         let address = node.and_then(|node| node.address.rsplit_once(':'));
         let machine = address.map_or("the server", |(host, _)| host);
         let advice = format!(
@@ -237,7 +236,6 @@ impl IncludedDisks<'_> {
 
 #[cfg(test)]
 mod tests {
-    use cairn_service::cluster::RepairInfo;
     use cairn_wire::metadata as wire;
 
     use super::*;
@@ -250,7 +248,7 @@ mod tests {
             id: vec![id],
             node: 1,
             zone: String::new(),
-            kind: wire::DiskKind::Unknown,
+            away: None,
             partitions: 1,
             leaving: None,
             is_ready: Some(true),
@@ -278,7 +276,7 @@ mod tests {
         };
         ClusterInfo {
             disks: vec![disk(1, Some(first)), disk(2, second)],
-            repair: Some(RepairInfo { state }),
+            repair: Some(state),
             ..ClusterInfo::new(
                 &wire::ClusterAnswer::default(),
                 &wire::StatusAnswer::default(),

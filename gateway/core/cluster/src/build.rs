@@ -2,14 +2,12 @@
 
 use cairn_api::cluster::Build;
 use cairn_api::states::BuildState;
+use cairn_model::limits;
 use cairn_wire::metadata as wire;
-
-use crate::tuning;
 
 /// A silent process may come back with any program, so its last program is not shown.
 pub(super) fn of(node: u64, status: &wire::StatusAnswer) -> Build {
-    let is_recent =
-        |last: &&wire::NodeBuild| u128::from(last.silent_ms) <= tuning::NODE_SILENT.as_millis();
+    let is_recent = |last: &&wire::NodeBuild| last.silent_ms <= limits::NODE_SILENT_MS;
     let last = status.builds.iter().find(|last| last.node == node);
     let (state, name) = match last.filter(is_recent).map(|last| &last.build) {
         None => (BuildState::Away, None),

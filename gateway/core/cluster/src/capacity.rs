@@ -2,30 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use cairn_api::cluster::{Capacity, UnusableSpace};
 use cairn_model::DomainLevel;
 use cairn_placement::capacity::{DiskSpace, DiskUse, StoreCapacity, TableShape};
 use cairn_placement::{ShardState, Writable};
 use cairn_wire::metadata as wire;
 
 use super::info::{ClusterInfo, DiskInfo, usable};
-use super::survival::DiskPlaces;
-
-/// The room of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CapacityInfo {
-    /// The numbers.
-    pub room: StoreCapacity,
-    /// Whether a disk has not reported its usable room. Then the numbers can be too high or too low.
-    pub is_estimate: bool,
-}
 
 /// Describes the room for objects of the class `STANDARD`. Returns `None` before the cluster is founded.
-pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<CapacityInfo> {
+pub(super) fn of(info: &ClusterInfo) -> Option<Capacity> {
+    let (cluster, repair) = (&info.cluster, info.repair.as_ref());
     let class = cluster.classes.first()?;
     let pools = cluster.pool_set();
     let pool = pools.of_class(&class.name)?.pool;
     let rule = pools.rule(pool)?;
-    let places = DiskPlaces::new(&info.nodes);
     let mut slots: BTreeMap<&[u8], u64> = BTreeMap::new();
     for disk in cluster.table(pool).iter().flat_map(|row| &row.current) {
         *slots.entry(disk).or_default() += 1;
@@ -39,9 +30,9 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
     let space = |disk: &DiskInfo| {
         let mut space = DiskSpace {
             domain: match class.level() {
-                Some(DomainLevel::Node) => places.node(disk.node),
+                Some(DomainLevel::Node) => info.node_name(disk.node),
                 Some(DomainLevel::Zone) => disk.zone.clone(),
-                Some(DomainLevel::Disk) | None => places.name(disk),
+                Some(DomainLevel::Disk) | None => info.disk_name(disk),
             },
             state: match (&disk.leaving, disk.is_ready) {
                 (Some(_), _) => DiskUse::Leaving,
@@ -70,32 +61,40 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
     let disks = disks
         .map(|disk| (disk.id.as_slice(), (space(disk), is_filled(disk))))
         .collect();
-    let repair = info.repair.as_ref().map(|repair| &repair.state);
-    let planned = repair.map(|repair| repair.planned_slots);
     let table = TableShape {
         coding: class.coding.as_ref()?.read()?,
         per_domain: rule.most_shards() as u64,
         partitions: cluster.table(pool).len() as u64,
-        is_moving: !cluster.moves.is_empty() || planned.is_some_and(|planned| planned > 0),
-    };
-    let is_unmeasured = |disk: &DiskInfo| match &disk.report {
-        None => true,
-        Some(report) if disk.is_ready == Some(true) => usable(report).is_none(),
-        Some(report) => report.total == 0 && disk.leaving.is_none(),
+        is_moving: !cluster.moves.is_empty() || repair.is_some_and(|all| all.planned_slots > 0),
     };
     let mut room = StoreCapacity::new(&around_filled(disks, cluster.table(pool), table), table);
     if repair.is_some_and(|repair| repair.refuses_objects) {
         room.free = 0;
     }
-    Some(CapacityInfo {
-        room,
-        is_estimate: info.disks.iter().any(is_unmeasured),
+    let unusable = room.unusable.into_iter().map(|room| UnusableSpace {
+        reason: room.reason.name().to_owned(),
+        bytes: room.bytes,
+        explanation: room.explanation,
+    });
+    Some(Capacity {
+        disk_bytes: room.disks,
+        object_bytes: room.objects,
+        free_bytes: room.free,
+        estimated: info.disks.iter().any(is_unmeasured),
+        unusable: unusable.collect(),
     })
 }
 
+fn is_unmeasured(disk: &DiskInfo) -> bool {
+    match &disk.report {
+        None => true,
+        Some(report) if disk.is_ready == Some(true) => usable(report).is_none(),
+        Some(report) => report.total == 0 && disk.leaving.is_none(),
+    }
+}
+
 fn is_filled(disk: &DiskInfo) -> bool {
-    let condition = disk.report.as_ref().map(wire::DiskStatus::condition);
-    condition == Some(wire::DiskCondition::Filled)
+    disk.condition() == Some(wire::DiskCondition::Filled)
 }
 
 /// Counts the disks that other files have filled as away, if uploads go on without them. Otherwise such a disk would make
@@ -167,7 +166,7 @@ mod tests {
     use super::*;
 
     /// The capacity of a server with the coding 2+2 whose four directories all send this report.
-    fn capacity(report: &wire::DiskStatus) -> CapacityInfo {
+    fn capacity(report: &wire::DiskStatus) -> Capacity {
         let (mut cluster, mut status) = store("disk", &[]);
         cluster.partitions.push(wire::PartitionRow {
             current: cluster.disks.iter().map(|one| one.disk.clone()).collect(),
@@ -192,9 +191,9 @@ mod tests {
             free: 500,
             ..Default::default()
         });
-        assert_eq!((found.room.objects, found.room.free), (1_600, 1_000));
-        assert_eq!(found.room.unusable[0].bytes, 800);
-        assert!(!found.is_estimate);
+        assert_eq!((found.object_bytes, found.free_bytes), (1_600, 1_000));
+        assert_eq!(found.unusable[0].bytes, 800);
+        assert!(!found.estimated);
     }
 
     #[test]
@@ -210,7 +209,7 @@ mod tests {
                 }),
                 ..Default::default()
             });
-            assert_eq!((found.room.objects, found.room.free), (objects, objects));
+            assert_eq!((found.object_bytes, found.free_bytes), (objects, objects));
         }
     }
 
@@ -260,7 +259,7 @@ mod tests {
                 disk.detail = format!("remark {}", disk.ready);
             }
             let capacity = ClusterInfo::new(&cluster, &status).capacity.unwrap();
-            assert_eq!(capacity.room.disks, 4_000, "{failed} {silent_ms}");
+            assert_eq!(capacity.disk_bytes, 4_000, "{failed} {silent_ms}");
         }
     }
 
@@ -272,8 +271,8 @@ mod tests {
             shared_device: "8:1".to_owned(),
             ..Default::default()
         });
-        assert_eq!(found.room.disks, 4_000);
-        assert_eq!((found.room.objects, found.room.free), (2_000, 1_000));
-        assert!(found.is_estimate);
+        assert_eq!(found.disk_bytes, 4_000);
+        assert_eq!((found.object_bytes, found.free_bytes), (2_000, 1_000));
+        assert!(found.estimated);
     }
 }

@@ -1,6 +1,6 @@
 //! How much the change log keeps.
 
-use cairn_api::changes::ChangeLog;
+use cairn_api::changes::{ChangeLog, ChangeRetention};
 use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_objects::{S3Error, Timestamp};
@@ -8,15 +8,6 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use crate::ClusterControl;
-
-/// New limits of the change log. `None` leaves a limit as it is, and 0 stands for the default.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct KeepChanges {
-    /// The most changes.
-    pub changes: Option<u64>,
-    /// The longest time in seconds.
-    pub seconds: Option<u64>,
-}
 
 impl ClusterControl<'_> {
     /// Returns the size of the change log and its limits.
@@ -37,23 +28,24 @@ impl ClusterControl<'_> {
         })
     }
 
-    /// Changes the limits of the change log.
+    /// Changes the limits of the change log. `None` leaves a limit as it is, and 0 stands for the default.
     ///
     /// # Errors
     /// `InvalidArgument` for limits that are too high, and `ServiceUnavailable`.
     #[boxed]
-    pub async fn keep_changes(&self, keep: KeepChanges) -> Result<ChangeLog, S3Error> {
+    pub async fn keep_changes(&self, keep: ChangeRetention) -> Result<ChangeLog, S3Error> {
+        let (changes, seconds) = (keep.keep_changes, keep.keep_seconds);
         let cluster = self.read_cluster().await?;
-        check("changes", keep.changes, limits::CHANGES_KEPT_HIGHEST)?;
+        check("changes", changes, limits::CHANGES_KEPT_HIGHEST)?;
         let longest = limits::CHANGES_KEPT_LONGEST_MS / 1_000;
-        check("seconds", keep.seconds, longest)?;
+        check("seconds", seconds, longest)?;
         let known = cluster.change_log.unwrap_or_default();
         let command = Command::PutSettings(wire::PutSettings {
             location_constraints: cluster.location_constraints,
             extra: cluster.extra,
             change_log: Some(wire::ChangeLogLimits {
-                changes: keep.changes.unwrap_or(known.changes),
-                age_ms: keep.seconds.map_or(known.age_ms, |seconds| seconds * 1_000),
+                changes: changes.unwrap_or(known.changes),
+                age_ms: seconds.map_or(known.age_ms, |seconds| seconds * 1_000),
             }),
             origin: None,
         });

@@ -1,5 +1,6 @@
 //! The codings of storage classes.
 
+use cairn_api::codings::StorageClass;
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_model::Coding;
@@ -11,15 +12,6 @@ use cairn_wire::metadata::entry::Command;
 
 use super::CodingChange;
 use crate::ClusterControl;
-
-/// A storage class that has a coding of its own.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClassCoding {
-    /// The name of the class.
-    pub name: String,
-    /// The coding of the chunks of its objects.
-    pub coding: Coding,
-}
 
 impl ClusterControl<'_> {
     /// Checks that objects can have a class.
@@ -44,12 +36,12 @@ impl ClusterControl<'_> {
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
-    pub async fn class_codings(&self) -> Result<Vec<ClassCoding>, S3Error> {
+    pub async fn class_codings(&self) -> Result<Vec<StorageClass>, S3Error> {
         let cluster = self.read_cluster().await?;
         let read = |class: wire::StorageClass| {
-            let coding = class.coding.and_then(|coding| coding.read())?;
+            let coding = class.coding.and_then(|coding| coding.read())?.to_string();
             let name = class.name;
-            Some(ClassCoding { name, coding })
+            Some(StorageClass { name, coding })
         };
         Ok(cluster.classes.into_iter().filter_map(read).collect())
     }
@@ -63,7 +55,7 @@ impl ClusterControl<'_> {
         &self,
         name: &str,
         coding: Option<Coding>,
-    ) -> Result<ClassCoding, S3Error> {
+    ) -> Result<StorageClass, S3Error> {
         let name = storage_class::parse(name)?;
         // A class that is gone can lose its coding.
         if coding.is_some() {
@@ -102,8 +94,8 @@ impl ClusterControl<'_> {
             })
         };
         self.commit_coding(command).await?;
-        let coding = coding.unwrap_or(standard);
-        Ok(ClassCoding { name, coding })
+        let coding = coding.unwrap_or(standard).to_string();
+        Ok(StorageClass { name, coding })
     }
 
     /// Commits a command that changes a coding.

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_api::cluster::Cluster;
+use cairn_api::codings::{self as api, CodingPlan, Codings};
 use cairn_boxed::boxed;
 use cairn_model::{Coding, DiskId, NodeId};
 use cairn_objects::S3Error;
@@ -52,24 +54,32 @@ impl CodingChange {
     }
 }
 
-/// What a change of a coding means.
-#[derive(Clone, Debug, PartialEq)]
-pub struct PlannedCoding {
-    /// The room and the work.
-    pub plan: wire::CodingPlan,
-    /// What the class survives afterwards, in a sentence.
-    pub survives: String,
-    /// Whether writes go on while one failure domain is away.
-    pub writes_during_loss: bool,
-}
-
 impl ClusterControl<'_> {
+    /// Lists the codings of the storage classes, with their rules.
+    #[boxed]
+    pub async fn codings(&self) -> Result<Codings, S3Error> {
+        let cluster = self.read_cluster().await?;
+        let mut codings = Vec::new();
+        let mut given_up = Vec::new();
+        for pool in cluster.pool_set().all() {
+            for one in &pool.uses {
+                let shown = render(&one.storage_class, one.coding, pool.rule.clone());
+                if pool.is_given_up() {
+                    given_up.push(shown);
+                } else if !one.is_given_up {
+                    codings.push(shown);
+                }
+            }
+        }
+        Ok(Codings { codings, given_up })
+    }
+
     /// Changes the coding of a storage class. New data gets it at once, and a job recodes the rest.
     ///
     /// # Errors
     /// `InvalidArgument` that says why the disks do not allow it, `InvalidStorageClass`, `ServiceUnavailable`.
     #[boxed]
-    pub async fn change_coding(&self, change: &CodingChange) -> Result<PlannedCoding, S3Error> {
+    pub async fn change_coding(&self, change: &CodingChange) -> Result<CodingPlan, S3Error> {
         let plan = self.plan_coding(change).await?;
         let cluster = self.read_cluster().await?;
         let coding = change.coding;
@@ -86,15 +96,21 @@ impl ClusterControl<'_> {
         let part = Part::of(rule.level(), cluster.nodes.is_empty());
         let parts = usize::try_from(plan.domains).unwrap_or(0);
         let survival = Survival::whole(coding, part, parts, rule.most_shards());
+        let shown = render(&command.storage_class, command.coding, command.rule.clone());
         if !change.is_dry_run {
             self.commit_coding(Command::SetCoding(command)).await?;
         }
         let has_spare_domain = rule.most_shards() == 1 && survival.parts > coding.shards();
-        Ok(PlannedCoding {
-            plan,
+        Ok(CodingPlan {
+            coding: shown,
             survives: survival.data(),
             writes_during_loss: has_spare_domain
                 || coding.shards() >= rule.least_shards(coding) + rule.most_shards(),
+            object_bytes: plan.capacity,
+            free_bytes: plan.free,
+            recoded_bytes: plan.recoded_bytes,
+            written_bytes: plan.written_bytes,
+            dry_run: change.is_dry_run,
         })
     }
 
@@ -130,7 +146,7 @@ impl ClusterControl<'_> {
         &self,
         disk: DiskId,
         kind: DiskKind,
-    ) -> Result<ClusterInfo, ClusterError> {
+    ) -> Result<Cluster, ClusterError> {
         check_kind(&self.read_cluster().await?, disk, kind)?;
         let chosen = wire::KindOfDisk {
             disk: Bytes::copy_from_slice(&disk.0),
@@ -141,7 +157,19 @@ impl ClusterControl<'_> {
             ..wire::PutDiskKinds::default()
         });
         self.enter().await?.propose(command).await?;
-        Ok(self.cluster_info().await?)
+        Ok(self.cluster_info().await?.describe())
+    }
+}
+
+fn render(class: &str, coding: Option<wire::Coding>, rule: Option<wire::PoolRule>) -> api::Coding {
+    let coding = coding.unwrap_or_default();
+    let rule = rule.unwrap_or_default();
+    api::Coding {
+        storage_class: class.to_owned(),
+        coding: format!("{}+{}", coding.data, coding.parity),
+        failure_domain: rule.domain.clone(),
+        shards_per_domain: rule.most_shards(),
+        disk_kind: rule.kind().name().to_owned(),
     }
 }
 
@@ -214,11 +242,8 @@ fn spread_of(rule: &wire::PoolRule) -> Option<ShardSpread> {
 }
 
 /// Describes the coding of `STANDARD`, and the data that has an old one.
-pub(super) fn facts(
-    cluster: &wire::ClusterAnswer,
-    disks: &[DiskInfo],
-    repair: Option<&wire::RepairAnswer>,
-) -> Option<CodingFacts> {
+pub(super) fn facts(info: &ClusterInfo) -> Option<CodingFacts> {
+    let (cluster, disks, repair) = (&info.cluster, &info.disks, info.repair.as_ref());
     let pools = cluster.pool_set();
     let standard = pools.of_class(STANDARD)?;
     let rule = pools.rule(standard.pool)?;

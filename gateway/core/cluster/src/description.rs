@@ -1,15 +1,16 @@
 //! The cluster as the administration API shows it. This module does no I/O.
 
-use cairn_api::cluster::{
-    Capacity, Cluster, Disk, MetadataAudit, Node, Process, Survival, UnusableSpace,
-};
-use cairn_api::states::{DiskRollback, DiskTrouble, ProcessState};
-use cairn_wire::metadata::{DiskCondition, DiskStatus, Rollback};
+use cairn_api::cluster::{Cluster, Disk, MetadataAudit, Node, Process, Survival};
+use cairn_api::states::{DiskRollback, DiskTrouble, NodeRole, ProcessState};
+use cairn_wire::metadata::{self as wire, DiskCondition, DiskStatus, Role, Rollback};
 
-use crate::{
-    CapacityInfo, ClusterInfo, DiskInfo, NodeInfo, Survival as SurvivalInfo, build, clock, faults,
-    info,
-};
+use crate::{ClusterInfo, DiskInfo, build, clock, faults, info, repair};
+
+const ROLES: [(Role, NodeRole); 3] = [
+    (Role::Gateway, NodeRole::Gateway),
+    (Role::Storage, NodeRole::Storage),
+    (Role::Metadata, NodeRole::Metadata),
+];
 
 impl ClusterInfo {
     /// Writes the names and the sentences, which the metrics and the health checks do not need.
@@ -18,7 +19,7 @@ impl ClusterInfo {
         let (cluster, status) = (&self.cluster, &self.status);
         let class = cluster.classes.first();
         let coding = class.and_then(|class| class.coding);
-        let is_single_server = self.nodes.is_empty();
+        let is_single_server = cluster.nodes.is_empty();
         Cluster {
             cluster: hex::encode(&cluster.cluster),
             coding: coding.map(|coding| format!("{}+{}", coding.data, coding.parity)),
@@ -39,26 +40,39 @@ impl ClusterInfo {
             }),
             server_build: is_single_server.then(|| build::of(status.leader, status)),
             server_process: is_single_server.then(|| self.process(status.leader)),
-            nodes: self.nodes.iter().map(|node| self.node(node)).collect(),
-            disks: self.disks.iter().map(render_disk).collect(),
+            nodes: cluster
+                .nodes
+                .iter()
+                .map(|node| self.render_node(node))
+                .collect(),
+            disks: self
+                .disks
+                .iter()
+                .map(|disk| render_disk(disk, cluster))
+                .collect(),
             survival: self.survival.as_ref().map(render_survival),
             tolerance: self.tolerance.clone(),
-            repair: self.repair.as_ref().map(|repair| repair.describe(self)),
-            capacity: self.capacity.as_ref().map(render_capacity),
+            repair: self
+                .repair
+                .as_ref()
+                .map(|state| repair::describe(state, self)),
+            capacity: self.capacity.clone(),
         }
     }
 
-    fn node(&self, node: &NodeInfo) -> Node {
+    fn render_node(&self, node: &wire::Node) -> Node {
+        let roles = ROLES.into_iter();
+        let roles = roles.filter(|(role, _)| info::has_role(node, *role));
         Node {
-            id: format!("{:016x}", node.id),
+            id: format!("{:016x}", node.node),
             address: node.address.clone(),
             zone: node.zone.clone(),
-            roles: node.roles.clone(),
-            votes: node.votes,
-            leads: self.status.leader == node.id,
-            silent_ms: node.silent_ms,
-            build: Some(node.build.clone()),
-            process: Some(self.process(node.id)),
+            roles: roles.map(|(_, role)| role).collect(),
+            votes: self.votes(node),
+            leads: self.status.leader == node.node,
+            silent_ms: info::silent_ms(node, &self.status),
+            build: Some(build::of(node.node, &self.status)),
+            process: Some(self.process(node.node)),
         }
     }
 
@@ -76,22 +90,7 @@ impl ClusterInfo {
     }
 }
 
-fn render_capacity(capacity: &CapacityInfo) -> Capacity {
-    let unusable = capacity.room.unusable.iter().map(|room| UnusableSpace {
-        reason: room.reason.name().to_owned(),
-        bytes: room.bytes,
-        explanation: room.explanation.clone(),
-    });
-    Capacity {
-        disk_bytes: capacity.room.disks,
-        object_bytes: capacity.room.objects,
-        free_bytes: capacity.room.free,
-        estimated: capacity.is_estimate,
-        unusable: unusable.collect(),
-    }
-}
-
-fn render_survival(survival: &SurvivalInfo) -> Survival {
+fn render_survival(survival: &cairn_placement::Survival) -> Survival {
     Survival {
         data: survival.data(),
         metadata: survival.metadata(),
@@ -104,7 +103,7 @@ fn render_survival(survival: &SurvivalInfo) -> Survival {
     }
 }
 
-fn render_disk(disk: &DiskInfo) -> Disk {
+fn render_disk(disk: &DiskInfo, cluster: &wire::ClusterAnswer) -> Disk {
     let report = disk.report.as_ref();
     let text = |field: fn(&DiskStatus) -> &str| {
         report
@@ -116,7 +115,7 @@ fn render_disk(disk: &DiskInfo) -> Disk {
         id: hex::encode(&disk.id),
         node: format!("{:016x}", disk.node),
         zone: disk.zone.clone(),
-        kind: Some(disk.kind.name().to_owned()),
+        kind: Some(cluster.kind_of(&disk.id).name().to_owned()),
         partitions: disk.partitions,
         leaving: disk.leaving.clone(),
         ready: disk.is_ready,

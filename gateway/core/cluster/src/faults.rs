@@ -5,6 +5,8 @@ use cairn_api::states::{ClusterFaultKind, FaultCause};
 use cairn_wire::metadata as wire;
 use cairn_world::FaultKind;
 
+use crate::info::data_directory;
+
 const AFTER_LOSS: &str = "Replace the disk as in the runbook \"Replace a failed disk\", or restart the process without this directory";
 
 /// Lists the faults in a status. A single server has no nodes in `cluster`.
@@ -72,12 +74,7 @@ fn departure(
     }
     let report = status.nodes.iter().find(|report| report.node == node)?;
     let mut disks = report.disks.iter().filter(|one| !one.disk.is_empty());
-    let found = disks.find(|one| {
-        one.directory
-            .strip_suffix("/shards")
-            .unwrap_or(&one.directory)
-            == fault.part
-    })?;
+    let found = disks.find(|one| data_directory(one) == fault.part)?;
     if cluster
         .leaving
         .iter()

@@ -3,16 +3,15 @@
 //! The members and their partitions come from the state machine. The state of nodes and disks is what the nodes
 //! reported last to one metadata replica.
 
-use cairn_api::cluster::{Build, Tolerance};
-use cairn_api::states::{DiskLeaving, NodeRole};
+use cairn_api::cluster::{Capacity, Tolerance};
+use cairn_api::states::DiskLeaving;
 use cairn_boxed::boxed;
+use cairn_model::limits::NODE_SILENT_MS;
 use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
-use super::{CapacityInfo, RepairInfo, build, capacity, codings, survival};
-use crate::tolerance::ToleranceFacts;
-use crate::{ClusterControl, tuning};
+use crate::{ClusterControl, capacity, survival, tolerance};
 
 /// The cluster.
 #[derive(Clone, Debug)]
@@ -21,8 +20,6 @@ pub struct ClusterInfo {
     pub cluster: wire::ClusterAnswer,
     /// The last reports of the nodes.
     pub status: wire::StatusAnswer,
-    /// The nodes.
-    pub nodes: Vec<NodeInfo>,
     /// The disks.
     pub disks: Vec<DiskInfo>,
     /// What the cluster survives. Unknown before it is founded.
@@ -30,29 +27,9 @@ pub struct ClusterInfo {
     /// The failures that it tolerates now. Only [`ClusterControl::cluster_info`] counts them.
     pub tolerance: Option<Tolerance>,
     /// The protection of the data and the work that is left. [`ClusterInfo::new`] leaves it out.
-    pub repair: Option<RepairInfo>,
+    pub repair: Option<wire::RepairAnswer>,
     /// How much the cluster can hold. Unknown before it is founded.
-    pub capacity: Option<CapacityInfo>,
-}
-
-/// A node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeInfo {
-    /// Its id.
-    pub id: u64,
-    /// Its address.
-    pub address: String,
-    /// Its zone.
-    pub zone: String,
-    pub roles: Vec<NodeRole>,
-    /// Whether it is a voter.
-    pub votes: bool,
-    /// The time since its last report in milliseconds, if there was one.
-    pub silent_ms: Option<u64>,
-    /// Whether it is silent, and another node that is not silent has its address.
-    pub is_replaced: bool,
-    /// The program that it runs.
-    pub build: Build,
+    pub capacity: Option<Capacity>,
 }
 
 /// A disk.
@@ -64,8 +41,6 @@ pub struct DiskInfo {
     pub node: u64,
     /// Its zone.
     pub zone: String,
-    /// Whether it is an SSD or a hard disk.
-    pub kind: wire::DiskKind,
     /// The number of partitions that have a slot on it, or that move one to it.
     pub partitions: usize,
     /// Whether and how it leaves the cluster.
@@ -76,6 +51,8 @@ pub struct DiskInfo {
     pub rollback: wire::Rollback,
     /// What its node reported last.
     pub report: Option<wire::DiskStatus>,
+    /// What the leader does about the disk, if the leader misses it.
+    pub away: Option<wire::AwayDisk>,
 }
 
 impl ClusterControl<'_> {
@@ -89,18 +66,8 @@ impl ClusterControl<'_> {
         // A leader that has just started waits for the reports of the nodes before it gives this answer.
         let repair = Some(self.read_repair().await?);
         let status = self.read_status().await?;
-        let info = ClusterInfo::with_repair(&cluster, &status, repair.clone());
-        let tolerance = info.survival.as_ref().map(|survival| {
-            let facts = ToleranceFacts {
-                info: &info,
-                survival,
-                cluster: &cluster,
-                status: &status,
-                repair: repair.as_ref(),
-                is_reachable: &|disk| self.path.nodes.is_reachable(disk),
-            };
-            facts.tolerance()
-        });
+        let info = ClusterInfo::with_repair(&cluster, &status, repair);
+        let tolerance = tolerance::of(&info, &|disk| self.path.nodes.is_reachable(disk));
         Ok(ClusterInfo { tolerance, ..info })
     }
 }
@@ -119,62 +86,88 @@ impl ClusterInfo {
         status: &wire::StatusAnswer,
         repair: Option<wire::RepairAnswer>,
     ) -> Self {
-        let class = cluster.classes.first();
-        let nodes = cluster.nodes.iter();
-        let disks = cluster.disks.iter();
-        let nodes: Vec<_> = nodes
-            .map(|node| NodeInfo::new(node, cluster, status))
-            .collect();
-        let disks = disks.map(|disk| DiskInfo::new(disk, cluster, status));
-        let disks: Vec<_> = disks.collect();
-        let survival = class.and_then(|class| {
-            let codings = codings::facts(cluster, &disks, repair.as_ref()).unwrap_or_default();
-            let mut disks = disks.clone();
-            disks.retain(|disk| !is_leftover(disk, repair.as_ref()));
-            survival::of(class, &nodes, &disks, status, repair.as_ref(), codings)
-        });
+        let disk = |disk| DiskInfo::new(disk, cluster, status, repair.as_ref());
         let mut info = Self {
             cluster: cluster.clone(),
             status: status.clone(),
-            survival,
+            disks: cluster.disks.iter().map(disk).collect(),
+            survival: None,
             tolerance: None,
-            repair: repair.map(|state| RepairInfo { state }),
+            repair,
             capacity: None,
-            nodes,
-            disks,
         };
-        info.capacity = capacity::of(&info, cluster);
+        info.survival = survival::of(&info);
+        info.capacity = capacity::of(&info);
         info
     }
-}
 
-impl NodeInfo {
-    fn new(node: &wire::Node, cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Self {
-        let has = |role: wire::Role| node.roles & role as u32 != 0;
-        let roles = [
-            (wire::Role::Gateway, NodeRole::Gateway),
-            (wire::Role::Storage, NodeRole::Storage),
-            (wire::Role::Metadata, NodeRole::Metadata),
-        ];
-        let roles = roles.into_iter().filter(|(role, _)| has(*role));
-        let report = status.nodes.iter().find(|report| report.node == node.node);
-        let is_successor =
-            |other: &wire::Node| other.address == node.address && !is_silent(other, status);
-        Self {
-            is_replaced: is_silent(node, status) && cluster.nodes.iter().any(is_successor),
-            id: node.node,
-            address: node.address.clone(),
-            zone: node.zone.clone(),
-            roles: roles.map(|(_, role)| role).collect(),
-            votes: status.voters.contains(&node.node),
-            silent_ms: report.map(|report| report.silent_ms),
-            build: build::of(node.node, status),
+    /// The member with this ID.
+    pub fn node(&self, id: u64) -> Option<&wire::Node> {
+        self.cluster.nodes.iter().find(|node| node.node == id)
+    }
+
+    /// Whether a node is a voter.
+    pub fn votes(&self, node: &wire::Node) -> bool {
+        self.status.voters.contains(&node.node)
+    }
+
+    /// Whether the store is a single server, which has no address for other members.
+    pub(super) fn is_server(&self) -> bool {
+        self.cluster
+            .nodes
+            .iter()
+            .all(|node| node.address.is_empty())
+    }
+
+    /// The node that runs at the address of a silent node.
+    pub(super) fn successor(&self, id: u64) -> Option<&wire::Node> {
+        let old = self.node(id).filter(|old| is_silent(old, &self.status))?;
+        let mut nodes = self.cluster.nodes.iter();
+        nodes.find(|new| new.address == old.address && !is_silent(new, &self.status))
+    }
+
+    /// The address of a node, if it has one.
+    pub(super) fn address(&self, id: u64) -> Option<&str> {
+        let address = self.node(id)?.address.as_str();
+        (!address.is_empty()).then_some(address)
+    }
+
+    /// The address of a node, or its ID.
+    pub(super) fn node_name(&self, id: u64) -> String {
+        match self.address(id) {
+            None => format!("node {id:016x}"),
+            Some(address) if self.successor(id).is_some() => format!(
+                "node {id:016x} (already replaced at {address}; `cairn admin repair` shows the rebuild)"
+            ),
+            Some(address) => address.to_owned(),
         }
+    }
+
+    /// The directory of a disk, with its node in a cluster.
+    pub(super) fn disk_place(&self, disk: &DiskInfo) -> Option<String> {
+        match data_directory(disk.report.as_ref()?) {
+            "" => None,
+            directory if self.is_server() || self.node(disk.node).is_none() => {
+                Some(directory.to_owned())
+            }
+            directory => Some(format!("{directory} on {}", self.node_name(disk.node))),
+        }
+    }
+
+    /// The place of a disk, or its ID.
+    pub(super) fn disk_name(&self, disk: &DiskInfo) -> String {
+        let id = || format!("disk {}", hex::encode(&disk.id));
+        self.disk_place(disk).unwrap_or_else(id)
     }
 }
 
 impl DiskInfo {
-    fn new(disk: &wire::Disk, cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Self {
+    fn new(
+        disk: &wire::Disk,
+        cluster: &wire::ClusterAnswer,
+        status: &wire::StatusAnswer,
+        repair: Option<&wire::RepairAnswer>,
+    ) -> Self {
         let (is_ready, report) = report_of(&disk.disk, status)
             .map(|(node, report)| (is_ready(node, report), report))
             .unzip();
@@ -182,11 +175,11 @@ impl DiskInfo {
         let mut leaving = cluster.leaving.iter();
         let leaving = leaving.find(|leaving| leaving.disk == disk.disk);
         let rollback = cluster.rollbacks.iter().find(|one| one.disk == disk.disk);
+        let mut away = repair.iter().flat_map(|repair| &repair.away);
         Self {
             id: disk.disk.to_vec(),
             node: disk.node,
             zone: disk.zone.clone(),
-            kind: cluster.kind_of(&disk.disk),
             partitions,
             leaving: leaving.map(|leaving| match (leaving.lost, partitions) {
                 (true, _) => DiskLeaving::Lost,
@@ -196,7 +189,30 @@ impl DiskInfo {
             is_ready: is_ready.flatten(),
             rollback: rollback.map_or(wire::Rollback::None, wire::DiskRollback::state),
             report: report.cloned(),
+            away: away.find(|away| away.disk == disk.disk).cloned(),
         }
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.leaving == Some(DiskLeaving::Lost)
+    }
+
+    /// Nothing is read from a lost disk, even if its node still reports it. If the replica that has answered has no report
+    /// yet, the leader decides.
+    pub(super) fn is_missing(&self) -> bool {
+        match self.report {
+            Some(_) => self.is_lost() || self.is_ready != Some(true),
+            None => self.is_lost() || self.away.is_some(),
+        }
+    }
+
+    /// Whether the disk is away, and its shards have been rebuilt on other disks.
+    pub(super) fn is_rebuilt(&self) -> bool {
+        self.away.as_ref().map(wire::AwayDisk::remedy) == Some(wire::Remedy::Emptied)
+    }
+
+    pub(super) fn condition(&self) -> Option<wire::DiskCondition> {
+        self.report.as_ref().map(wire::DiskStatus::condition)
     }
 
     /// The node and the device of a disk that shares its device with another one.
@@ -221,16 +237,25 @@ pub(super) fn partitions_on(disk: &[u8], cluster: &wire::ClusterAnswer) -> usize
     cluster.partitions.iter().filter(names).count()
 }
 
-/// Returns whether a disk is lost, and no data depends on it any more.
-fn is_leftover(disk: &DiskInfo, repair: Option<&wire::RepairAnswer>) -> bool {
-    let mut away = repair.iter().flat_map(|repair| &repair.away);
-    away.any(|one| one.disk == disk.id && one.lost && one.remedy() == wire::Remedy::Emptied)
+/// The data directory of a disk, as the operator has given it.
+pub(super) fn data_directory(report: &wire::DiskStatus) -> &str {
+    let directory = report.directory.as_str();
+    directory.strip_suffix("/shards").unwrap_or(directory)
+}
+
+pub(super) fn has_role(node: &wire::Node, role: wire::Role) -> bool {
+    node.roles & role as u32 != 0
+}
+
+/// Returns the time since the last report of a node, if there was one.
+pub(super) fn silent_ms(node: &wire::Node, status: &wire::StatusAnswer) -> Option<u64> {
+    let report = status.nodes.iter().find(|report| report.node == node.node);
+    report.map(|report| report.silent_ms)
 }
 
 /// Returns whether a node is known not to have reported for too long.
 pub(super) fn is_silent(node: &wire::Node, status: &wire::StatusAnswer) -> bool {
-    let report = status.nodes.iter().find(|report| report.node == node.node);
-    report.is_some_and(|report| u128::from(report.silent_ms) > tuning::NODE_SILENT.as_millis())
+    silent_ms(node, status).is_some_and(|silent| silent > NODE_SILENT_MS)
 }
 
 /// Returns the last report about a disk, and the node that sent it.
@@ -246,6 +271,5 @@ pub(super) fn report_of<'a>(
 /// Returns whether a disk is in use, or `None` if its node has not reported for too long.
 #[must_use]
 pub fn is_ready(node: &wire::NodeStatus, disk: &wire::DiskStatus) -> Option<bool> {
-    let is_recent = u128::from(node.silent_ms) <= tuning::NODE_SILENT.as_millis();
-    is_recent.then_some(disk.ready)
+    (node.silent_ms <= NODE_SILENT_MS).then_some(disk.ready)
 }

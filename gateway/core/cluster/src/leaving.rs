@@ -1,25 +1,17 @@
 //! Removes disks and nodes from the cluster.
 
 use bytes::Bytes;
+use cairn_api::cluster::{Cluster, DiskDeparture};
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
-use cairn_model::DiskId;
+use cairn_model::{DiskId, limits};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 
-use super::info::{is_ready, is_silent, partitions_on, report_of};
-use super::{ClusterError, ClusterInfo, Obstacle};
-use crate::{ClusterControl, tuning};
-
-/// How a disk leaves the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LeaveDisk {
-    /// Whether the disk never comes back. Nothing is read from it any more.
-    pub is_lost: bool,
-    /// Whether the disk is given up although its node reports that it works.
-    pub force: bool,
-}
+use super::info::{has_role, is_ready, is_silent, partitions_on, report_of};
+use super::{ClusterError, Obstacle};
+use crate::ClusterControl;
 
 /// How a node is declared lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,16 +29,16 @@ impl ClusterControl<'_> {
     pub async fn leave_disk(
         &self,
         disk: DiskId,
-        leave: LeaveDisk,
-    ) -> Result<ClusterInfo, ClusterError> {
-        if leave.is_lost && !leave.force {
+        leave: DiskDeparture,
+    ) -> Result<Cluster, ClusterError> {
+        if leave.lost && !leave.force {
             let status = self.read_status().await?;
             let works = report_of(&disk.0, &status).and_then(|(node, disk)| is_ready(node, disk));
             if works == Some(true) {
                 return Err(Obstacle::DiskWorks.into());
             }
         }
-        self.mark_disk(disk, leave.is_lost, false).await
+        self.mark_disk(disk, leave.lost, false).await
     }
 
     /// Cancels the departure of a disk.
@@ -54,7 +46,7 @@ impl ClusterControl<'_> {
     /// # Errors
     /// An [`Obstacle`], `ServiceUnavailable`.
     #[boxed]
-    pub async fn keep_disk(&self, disk: DiskId) -> Result<ClusterInfo, ClusterError> {
+    pub async fn keep_disk(&self, disk: DiskId) -> Result<Cluster, ClusterError> {
         self.mark_disk(disk, false, true).await
     }
 
@@ -63,7 +55,7 @@ impl ClusterControl<'_> {
         disk: DiskId,
         lost: bool,
         stay: bool,
-    ) -> Result<ClusterInfo, ClusterError> {
+    ) -> Result<Cluster, ClusterError> {
         let disk = wire::LeavingDisk {
             disk: Bytes::copy_from_slice(&disk.0),
             lost,
@@ -75,7 +67,7 @@ impl ClusterControl<'_> {
         if self.is_refused_as_in_use(command).await? {
             return Err(Obstacle::DiskIsLost.into());
         }
-        Ok(self.cluster_info().await?)
+        Ok(self.cluster_info().await?.describe())
     }
 
     /// Removes a disk that is leaving and that the cluster does not need any more.
@@ -83,7 +75,7 @@ impl ClusterControl<'_> {
     /// # Errors
     /// An [`Obstacle`], `ServiceUnavailable`.
     #[boxed]
-    pub async fn remove_disk(&self, disk: DiskId) -> Result<ClusterInfo, ClusterError> {
+    pub async fn remove_disk(&self, disk: DiskId) -> Result<Cluster, ClusterError> {
         let command = Command::RemoveDisk(wire::RemoveDisk {
             disk: Bytes::copy_from_slice(&disk.0),
         });
@@ -91,7 +83,7 @@ impl ClusterControl<'_> {
             let cluster = self.read_cluster().await?;
             return Err(use_of_disk(disk, &cluster).into());
         }
-        Ok(self.cluster_info().await?)
+        Ok(self.cluster_info().await?.describe())
     }
 
     /// Removes a node that has no disks.
@@ -99,7 +91,7 @@ impl ClusterControl<'_> {
     /// # Errors
     /// An [`Obstacle`], `ServiceUnavailable`.
     #[boxed]
-    pub async fn remove_node(&self, node: u64) -> Result<ClusterInfo, ClusterError> {
+    pub async fn remove_node(&self, node: u64) -> Result<Cluster, ClusterError> {
         let cluster = self.read_cluster().await?;
         if is_last_with_metadata(&cluster, node) {
             return Err(Obstacle::LastWithMetadata.into());
@@ -108,7 +100,7 @@ impl ClusterControl<'_> {
         if self.is_refused_as_in_use(command).await? {
             return Err(use_of_node(node, &cluster, &self.read_status().await?).into());
         }
-        Ok(self.cluster_info().await?)
+        Ok(self.cluster_info().await?.describe())
     }
 
     /// Declares a node that does not run and all its disks lost. It loses its vote now, and is removed with its last disk.
@@ -116,7 +108,7 @@ impl ClusterControl<'_> {
     /// # Errors
     /// An [`Obstacle`], `ServiceUnavailable`.
     #[boxed]
-    pub async fn lose_node(&self, node: u64, lose: LoseNode) -> Result<ClusterInfo, ClusterError> {
+    pub async fn lose_node(&self, node: u64, lose: LoseNode) -> Result<Cluster, ClusterError> {
         let cluster = self.read_cluster().await?;
         let repair = Some(self.read_repair().await?).filter(|_| !lose.force);
         let status = self.read_status().await?;
@@ -127,7 +119,7 @@ impl ClusterControl<'_> {
         {
             return Err(Obstacle::LastWithMetadata.into());
         }
-        Ok(self.cluster_info().await?)
+        Ok(self.cluster_info().await?.describe())
     }
 
     /// Sends a command. Returns whether it was refused because the disk or the node is in use. The metadata does not
@@ -191,9 +183,8 @@ fn check_loss(
     if is_lost(row) {
         return Ok(());
     }
-    let is_heard = |build: &wire::NodeBuild| {
-        build.node == node && u128::from(build.silent_ms) <= tuning::NODE_SILENT.as_millis()
-    };
+    let is_heard =
+        |build: &wire::NodeBuild| build.node == node && build.silent_ms <= limits::NODE_SILENT_MS;
     // A replica that has just started lists no node as silent.
     let has_disks = cluster.disks.iter().any(|disk| disk.node == node);
     if status.builds.iter().any(is_heard) || has_disks && !is_silent(row, status) {
@@ -223,7 +214,7 @@ fn has_usable_disks(node: u64, cluster: &wire::ClusterAnswer) -> bool {
 
 /// Returns whether a node has the metadata and no other node does.
 fn is_last_with_metadata(cluster: &wire::ClusterAnswer, node: u64) -> bool {
-    let has_metadata = |row: &&wire::Node| row.roles & wire::Role::Metadata as u32 != 0;
+    let has_metadata = |row: &&wire::Node| has_role(row, wire::Role::Metadata);
     let mut nodes = cluster.nodes.iter().filter(has_metadata);
     nodes.clone().any(|row| row.node == node) && nodes.all(|row| row.node == node)
 }

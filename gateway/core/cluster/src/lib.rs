@@ -39,13 +39,12 @@ mod leaving;
 mod member_watch;
 mod refusal;
 mod release;
-mod repair;
+pub mod repair;
 mod repair_settings;
 mod space_watch;
 mod stopping;
 mod survival;
 mod tolerance;
-mod tuning;
 
 use std::sync::Arc;
 
@@ -54,19 +53,13 @@ use cairn_data::DataPath;
 use cairn_data::session::{Entered, Sessions};
 pub use cairn_data::view::CORS_ORIGINS;
 use cairn_objects::S3Error;
-pub use cairn_placement::Survival;
-pub use cairn_placement::capacity::UnusableReason;
 use cairn_wire::metadata as wire;
 
-pub use capacity::CapacityInfo;
-pub use change_log::KeepChanges;
-pub use classes::ClassCoding;
-pub use codings::{CodingChange, PlannedCoding, awaited};
-pub use info::{ClusterInfo, DiskInfo, NodeInfo, is_ready};
-pub use leaving::{LeaveDisk, LoseNode};
+pub use codings::{CodingChange, awaited};
+pub use info::{ClusterInfo, DiskInfo, is_ready};
+pub use leaving::LoseNode;
 pub use member_watch::{MemberState, MemberWatch};
 pub use refusal::{ClusterError, Obstacle};
-pub use repair::{REMEDIES, RepairInfo};
 pub use repair_settings::{BeginAfter, RepairChange, RepairDeadline, RepairRate};
 pub use space_watch::SpaceWatch;
 

@@ -12,7 +12,6 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::{ObstacleKind, Remedy};
 
 use super::info::ClusterInfo;
-use super::survival::DiskPlaces;
 use crate::ClusterControl;
 
 /// The remedies for a disk that is away, with the names that programs see.
@@ -29,13 +28,6 @@ pub const REMEDIES: [(Remedy, &str); 11] = [
     (Remedy::Restore, "restore"),
     (Remedy::OldLevel, "old_level"),
 ];
-
-/// The protection of the data, and the work that is left.
-#[derive(Clone, Debug)]
-pub struct RepairInfo {
-    /// The answer of the leader.
-    pub state: wire::RepairAnswer,
-}
 
 impl ClusterControl<'_> {
     /// Reads the state of the repair.
@@ -56,83 +48,70 @@ impl ClusterControl<'_> {
         let cluster = self.read_cluster().await?;
         let state = self.read_repair().await?;
         let info = ClusterInfo::new(&cluster, &self.read_status().await?);
-        Ok(RepairInfo { state }.describe(&info))
+        Ok(describe(&state, &info))
     }
 }
 
-impl RepairInfo {
-    pub(super) fn describe(&self, info: &ClusterInfo) -> Repair {
-        let (state, nodes, disks) = (&self.state, &info.nodes, &info.disks);
-        let narrowing_command = super::codings::narrowing_command(&info.cluster);
-        let places = DiskPlaces::new(nodes);
-        let address = |id: u64| {
-            let node = nodes.iter().find(|node| node.id == id)?;
-            (!node.address.is_empty()).then(|| node.address.clone())
-        };
-        let away = state.away.iter().map(|away| {
-            let disk = disks.iter().find(|disk| disk.id == away.disk);
-            let remedy = away.remedy();
-            let named = REMEDIES.into_iter().find(|(known, _)| *known == remedy);
-            OfflineDisk {
-                disk: hex::encode(&away.disk),
-                node: disk.map(|disk| format!("{:016x}", disk.node)),
-                place: disk.and_then(|disk| places.of(disk).or_else(|| address(disk.node))),
-                lost: away.lost,
-                away_seconds: away.away_ms / 1_000,
-                remedy: named.map_or(RebuildState::Unknown, |(_, name)| RebuildState::named(name)),
-                begins_in_seconds: (remedy == Remedy::Waiting).then(|| seconds(away.begins_in_ms)),
-                lacking_bytes: (remedy == Remedy::NoRoom).then_some(away.lacking),
-                explanation: explanation(away, narrowing_command.as_deref()),
-            }
-        });
-        let maintenance = state.maintenance.iter().map(|one| Maintenance {
-            node: format!("{:016x}", one.node),
-            address: address(one.node),
-            until: Timestamp::from_millis(one.until_ms).to_iso8601(),
-            seconds_left: seconds(one.until_ms.saturating_sub(state.time_ms)),
-        });
-        describe(state, away.collect(), maintenance.collect())
+fn offline_disk(
+    away: &wire::AwayDisk,
+    info: &ClusterInfo,
+    narrowing_command: Option<&str>,
+) -> OfflineDisk {
+    let disk = info.disks.iter().find(|disk| disk.id == away.disk);
+    let address = |node| info.address(node).map(str::to_owned);
+    let remedy = away.remedy();
+    let named = REMEDIES.into_iter().find(|(known, _)| *known == remedy);
+    OfflineDisk {
+        disk: hex::encode(&away.disk),
+        node: disk.map(|disk| format!("{:016x}", disk.node)),
+        place: disk.and_then(|disk| info.disk_place(disk).or_else(|| address(disk.node))),
+        lost: away.lost,
+        away_seconds: away.away_ms / 1_000,
+        remedy: named.map_or(RebuildState::Unknown, |(_, name)| RebuildState::named(name)),
+        begins_in_seconds: (remedy == Remedy::Waiting).then(|| seconds(away.begins_in_ms)),
+        lacking_bytes: (remedy == Remedy::NoRoom).then_some(away.lacking),
+        explanation: explanation(away, narrowing_command),
     }
+}
 
-    /// The bytes of shards that a change of a coding has yet to write.
-    #[must_use]
-    pub fn recoding_bytes(state: &wire::RepairAnswer) -> u64 {
-        state.recoding.as_ref().map_or(0, |recoding| recoding.bytes)
-    }
+/// The bytes of shards that a change of a coding has yet to write.
+#[must_use]
+pub fn recoding_bytes(state: &wire::RepairAnswer) -> u64 {
+    state.recoding.as_ref().map_or(0, |recoding| recoding.bytes)
+}
 
-    /// Whether some data lacks shards. A leader without pools tells this only by the numbers.
-    #[must_use]
-    pub fn lacks_shards(data: &wire::Protection) -> bool {
-        data.lacks_shards || i64::from(data.spare) < i64::from(data.parity)
-    }
+/// Whether some data lacks shards. A leader without pools tells this only by the numbers.
+#[must_use]
+pub fn lacks_shards(data: &wire::Protection) -> bool {
+    data.lacks_shards || i64::from(data.spare) < i64::from(data.parity)
+}
 
-    /// The data that is lost. It is empty if the leader does not tell lost data from an outage.
-    #[must_use]
-    pub fn lost(state: &wire::RepairAnswer) -> wire::Protection {
-        let lost = state.protection.iter().find(|data| data.is_lost);
-        lost.copied().unwrap_or_default()
-    }
+/// The data that is lost. It is empty if the leader does not tell lost data from an outage.
+#[must_use]
+pub fn lost(state: &wire::RepairAnswer) -> wire::Protection {
+    let lost = state.protection.iter().find(|data| data.is_lost);
+    lost.copied().unwrap_or_default()
+}
 
-    /// The length of the data that is lost, if the leader knows it.
-    #[must_use]
-    pub fn lost_bytes(state: &wire::RepairAnswer) -> Option<u64> {
-        state.unverified_chunks.map(|_| Self::lost(state).bytes)
-    }
+/// The length of the data that is lost, if the leader knows it.
+#[must_use]
+pub fn lost_bytes(state: &wire::RepairAnswer) -> Option<u64> {
+    state.unverified_chunks.map(|_| lost(state).bytes)
+}
 
-    /// Which writes are refused because the metadata has no room, and the remedy.
-    #[must_use]
-    pub fn metadata_full(state: &wire::RepairAnswer) -> Option<&'static str> {
-        if state.refuses_objects {
-            Some(
-                "a disk with the metadata is full, so all new objects are refused: free space on it, delete objects, or lower --keep-free",
-            )
-        } else if state.refuses_small_objects {
-            Some(
-                "a disk with the metadata is nearly full, so objects of up to 4 KiB are refused: free space on it, delete objects, or lower --keep-free",
-            )
-        } else {
-            None
-        }
+/// Which writes are refused because the metadata has no room, and the remedy.
+#[must_use]
+pub fn metadata_full(state: &wire::RepairAnswer) -> Option<&'static str> {
+    if state.refuses_objects {
+        Some(
+            "a disk with the metadata is full, so all new objects are refused: free space on it, delete objects, or lower --keep-free",
+        )
+    } else if state.refuses_small_objects {
+        Some(
+            "a disk with the metadata is nearly full, so objects of up to 4 KiB are refused: free space on it, delete objects, or lower --keep-free",
+        )
+    } else {
+        None
     }
 }
 
@@ -140,11 +119,15 @@ fn seconds(millis: u64) -> u64 {
     millis.div_ceil(1_000)
 }
 
-fn describe(
-    state: &wire::RepairAnswer,
-    away: Vec<OfflineDisk>,
-    maintenance: Vec<Maintenance>,
-) -> Repair {
+pub(super) fn describe(state: &wire::RepairAnswer, info: &ClusterInfo) -> Repair {
+    let narrowing_command = super::codings::narrowing_command(&info.cluster);
+    let offline = |away| offline_disk(away, info, narrowing_command.as_deref());
+    let maintenance = state.maintenance.iter().map(|one| Maintenance {
+        node: format!("{:016x}", one.node),
+        address: info.address(one.node).map(str::to_owned),
+        until: Timestamp::from_millis(one.until_ms).to_iso8601(),
+        seconds_left: seconds(one.until_ms.saturating_sub(state.time_ms)),
+    });
     // While the chunks are being counted, a 0 would claim that there is no work.
     let counted = |number: u64| (!state.counting).then_some(number);
     let outdated = state.recoding.iter().flat_map(|work| &work.outdated);
@@ -161,7 +144,7 @@ fn describe(
         spare: data.spare,
         parity: data.parity,
         spare_disks: data.spare.saturating_add_unsigned(data.more_disks),
-        lacks_shards: RepairInfo::lacks_shards(data),
+        lacks_shards: lacks_shards(data),
         lost: data.is_lost,
         chunks: data.chunks,
         bytes: data.bytes,
@@ -172,11 +155,11 @@ fn describe(
         protection: protection.collect(),
         least_spare: state.least_spare,
         degraded_chunks: counted(state.degraded_chunks),
-        lost_bytes: RepairInfo::lost_bytes(state),
+        lost_bytes: lost_bytes(state),
         repair_bytes: counted(state.repair_bytes),
         waiting_bytes: counted(state.waiting_bytes),
         balance_bytes: counted(state.balance_bytes),
-        recoding_bytes: counted(RepairInfo::recoding_bytes(state)),
+        recoding_bytes: counted(recoding_bytes(state)),
         recoding: state.recoding.as_ref().is_some_and(|work| {
             work.is_searching || work.due_chunks > 0 || !work.outdated.is_empty()
         }),
@@ -190,8 +173,8 @@ fn describe(
         moving_slots: state.moving_slots,
         planned_slots: state.planned_slots,
         releasing_slots: state.releasing_slots,
-        away,
-        maintenance,
+        away: state.away.iter().map(offline).collect(),
+        maintenance: maintenance.collect(),
         settings: settings(state),
         progress: progress(state),
         warnings: warnings.iter().map(|one| one.text.clone()).collect(),
@@ -229,7 +212,7 @@ fn warnings(state: &wire::RepairAnswer) -> Vec<RepairWarning> {
     } else {
         RepairCause::MetadataNearlyFull
     };
-    all.extend(RepairInfo::metadata_full(state).map(|text| warning(space, text.to_owned())));
+    all.extend(metadata_full(state).map(|text| warning(space, text.to_owned())));
     if state.misses_deadline {
         all.push(warning(RepairCause::Other, missed_deadline(state)));
     }
@@ -265,14 +248,13 @@ fn progress(state: &wire::RepairAnswer) -> Option<String> {
     let kinds = [
         (state.repair_bytes, "to rebuild"),
         (state.balance_bytes, balancing.as_str()),
-        (RepairInfo::recoding_bytes(state), recoding.as_str()),
+        (recoding_bytes(state), recoding.as_str()),
         (state.waiting_bytes, "waiting for disks that are away"),
     ];
     let kinds = kinds.into_iter().filter(|(bytes, _)| *bytes > 0);
     let kinds = kinds.map(|(bytes, kind)| format!("{} {kind}", size(bytes)));
     let mut parts: Vec<String> = kinds.collect();
-    if state.repair_bytes > 0
-        || (state.balance_bytes + RepairInfo::recoding_bytes(state) > 0 && !state.paused)
+    if state.repair_bytes > 0 || (state.balance_bytes + recoding_bytes(state) > 0 && !state.paused)
     {
         parts.push(rate(state.rate));
         parts.push(end(state));
@@ -285,8 +267,8 @@ fn progress(state: &wire::RepairAnswer) -> Option<String> {
 
 /// Says which data cannot be read, and what to do.
 fn unreadable(state: &wire::RepairAnswer) -> impl Iterator<Item = String> {
-    let lost = RepairInfo::lost(state);
-    let is_blocking = state.moving_slots > 0 || RepairInfo::recoding_bytes(state) > 0;
+    let lost = lost(state);
+    let is_blocking = state.moving_slots > 0 || recoding_bytes(state) > 0;
     let blocked = if is_blocking {
         ". Until then, they can hold up re-encoding and the removal of disks and nodes"
     } else {
@@ -313,7 +295,7 @@ fn unreadable(state: &wire::RepairAnswer) -> impl Iterator<Item = String> {
 }
 
 fn end(state: &wire::RepairAnswer) -> String {
-    let time = |ms: u64| duration(ms.div_ceil(1_000));
+    let time = |ms: u64| duration(seconds(ms));
     match (state.repair_ends_in_ms, state.all_ends_in_ms) {
         (Some(repair), Some(all)) if state.balance_bytes > 0 => {
             let repair = time(repair);
@@ -336,7 +318,7 @@ fn missed_deadline(state: &wire::RepairAnswer) -> String {
     }
     let bytes = state
         .repair_bytes
-        .saturating_add(state.balance_bytes + RepairInfo::recoding_bytes(state));
+        .saturating_add(state.balance_bytes + recoding_bytes(state));
     format!(
         "the deadline in {} cannot be met: it needs {}, and the rate is {}",
         duration(left_ms.div_ceil(1_000)),
@@ -401,7 +383,7 @@ mod tests {
             &wire::ClusterAnswer::default(),
             &wire::StatusAnswer::default(),
         );
-        RepairInfo { state }.describe(&empty)
+        describe(&state, &empty)
     }
 
     fn working() -> wire::RepairAnswer {

@@ -2,65 +2,41 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_api::states::{DiskLeaving, NodeRole};
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
-use cairn_placement::survival::{CodingFacts, Part, PendingRepair, Rollbacks, Survival, Voters};
+use cairn_placement::survival::{Part, PendingRepair, Rollbacks, Survival, Voters};
 use cairn_wire::metadata as wire;
 use cairn_world::FaultKind;
 
-use super::info::{DiskInfo, NodeInfo};
-use crate::{RepairInfo, tuning};
+use super::info::{ClusterInfo, DiskInfo, has_role, is_silent, silent_ms};
+use crate::{codings, repair};
 
-/// Describes what a cluster survives whose objects are stored in `class`.
-pub(super) fn of(
-    class: &wire::StorageClass,
-    nodes: &[NodeInfo],
-    disks: &[DiskInfo],
-    status: &wire::StatusAnswer,
-    repair: Option<&wire::RepairAnswer>,
-    codings: CodingFacts,
-) -> Option<Survival> {
+/// Describes what the objects of `STANDARD` survive. Returns `None` before the cluster is founded.
+pub(super) fn of(info: &ClusterInfo) -> Option<Survival> {
+    let (status, repair) = (&info.status, info.repair.as_ref());
+    let class = info.cluster.classes.first()?;
     let coding = class.coding.as_ref()?.read()?;
-    let places = DiskPlaces::new(nodes);
-    let is_server = places.is_server;
-    let part = Part::of(class.level(), is_server);
-    let metadata_copies = metadata_copies(&places, disks, status);
-    let rollbacks = rollbacks(&places, disks);
-    let has_data = |disk: &&DiskInfo| disk.leaving.is_none() || disk.partitions > 0;
-    let disks: Vec<&DiskInfo> = disks.iter().filter(has_data).collect();
+    let codings = codings::facts(info).unwrap_or_default();
+    let part = Part::of(class.level(), info.is_server());
+    let mut disks = Vec::from_iter(info.disks.iter().filter(|disk| !is_leftover(disk)));
+    let metadata_copies = metadata_copies(info, &disks);
+    let rollbacks = rollbacks(info, &disks);
+    disks.retain(|disk| disk.leaving.is_none() || disk.partitions > 0);
+    let machine = |disk: &DiskInfo| info.successor(disk.node).map_or(disk.node, |new| new.node);
     let key = |disk: &&DiskInfo| match part {
-        Part::Node => machine_of(nodes, disk.node).to_be_bytes().to_vec(),
+        Part::Node => machine(disk).to_be_bytes().to_vec(),
         Part::Zone => disk.zone.clone().into_bytes(),
         Part::Directory | Part::Disk => disk.id.clone(),
     };
-    let known_away = repair.iter().flat_map(|repair| &repair.away);
-    let known_away: BTreeSet<&[u8]> = known_away.map(|away| &*away.disk).collect();
-    // If the replica that has answered has no report yet, the leader decides.
-    let is_away = |disk: &&DiskInfo| match disk.report {
-        Some(_) => disk.is_ready != Some(true),
-        None => known_away.contains(disk.id.as_slice()),
+    let count_parts = |disks: &[&DiskInfo]| {
+        let with_slots = disks.iter().filter(|disk| !disk.is_rebuilt());
+        BTreeSet::from_iter(with_slots.map(key)).len()
     };
-    // Nothing is read from a lost disk, even if its node still reports it.
-    let is_lost = |disk: &&DiskInfo| disk.leaving == Some(DiskLeaving::Lost);
-    let is_missing = |disk: &&DiskInfo| is_away(disk) || is_lost(disk);
     let counts_repair = !planted(Bug::StatusIgnoresRepair);
     let work = status.work.filter(|_| counts_repair).unwrap_or_default();
-    let missing: Vec<&DiskInfo> = disks.iter().copied().filter(is_missing).collect();
-    let emptied = repair.iter().flat_map(|repair| &repair.away);
-    let emptied = emptied.filter(|away| away.remedy() == wire::Remedy::Emptied);
-    let emptied: BTreeSet<&[u8]> = emptied.map(|away| &*away.disk).collect();
-    let count_parts = |disks: &[&DiskInfo]| {
-        let has_slots = |disk: &&&DiskInfo| !emptied.contains(disk.id.as_slice());
-        let parts: BTreeSet<_> = disks.iter().filter(has_slots).map(key).collect();
-        parts.len()
-    };
+    let missing = Vec::from_iter(disks.iter().copied().filter(|disk| disk.is_missing()));
     // A lost part never returns. It counts only in the place of a replacement that the coding needs.
-    let staying: Vec<&DiskInfo> = disks
-        .iter()
-        .copied()
-        .filter(|disk| !is_lost(disk))
-        .collect();
+    let staying = Vec::from_iter(disks.iter().copied().filter(|disk| !disk.is_lost()));
     let needed = coding.shards().div_ceil(codings.per_part.max(1));
     Some(Survival {
         coding,
@@ -68,10 +44,10 @@ pub(super) fn of(
         part,
         parts: count_parts(&staying).max(count_parts(&disks).min(needed)),
         incomplete: count_parts(&missing),
-        missing: places.missing(&disks, &missing, status),
-        are_missing_replaced: are_replaced(nodes, &missing),
+        missing: missing_names(info, &disks),
+        are_missing_replaced: missing.iter().all(|disk| machine(disk) != disk.node),
         repair: PendingRepair {
-            lost_disks: disks.iter().copied().filter(is_lost).count(),
+            lost_disks: disks.len() - staying.len(),
             chunks: repairable(work.owed, repair),
             least_spare: work.least_spare.and_then(|spare| spare.try_into().ok()),
             counted_spare: (repair.filter(|_| counts_repair))
@@ -81,55 +57,37 @@ pub(super) fn of(
                 .map(|copies| copies as usize),
         },
         rollbacks,
-        shared: places.shared(&disks),
-        voters: (!is_server).then(|| voters(nodes, &missing, status)),
+        shared: shared_devices(info, &disks),
+        voters: (!info.is_server()).then(|| voters(info, &missing)),
     })
 }
 
-/// The node that runs on the machine of `node` now.
-fn machine_of(nodes: &[NodeInfo], node: u64) -> u64 {
-    let replaced = nodes.iter().find(|old| old.id == node && old.is_replaced);
-    replaced
-        .and_then(|old| {
-            nodes
-                .iter()
-                .find(|new| new.address == old.address && !new.is_replaced)
-        })
-        .map_or(node, |new| new.id)
-}
-
-fn are_replaced(nodes: &[NodeInfo], disks: &[&DiskInfo]) -> bool {
-    disks
-        .iter()
-        .all(|disk| machine_of(nodes, disk.node) != disk.node)
+/// Returns whether a disk is lost, and no data depends on it any more.
+fn is_leftover(disk: &DiskInfo) -> bool {
+    disk.is_rebuilt() && disk.away.as_ref().is_some_and(|away| away.lost)
 }
 
 /// The copies of the metadata in a store of one machine. A copy on a failed disk may not have met the error yet.
-fn metadata_copies(
-    places: &DiskPlaces<'_>,
-    disks: &[DiskInfo],
-    status: &wire::StatusAnswer,
-) -> Option<usize> {
-    let machines = places.nodes.iter().filter(|node| !node.address.is_empty());
-    if machines.count() > 1 {
+fn metadata_copies(info: &ClusterInfo, disks: &[&DiskInfo]) -> Option<usize> {
+    let nodes = info.cluster.nodes.iter();
+    if nodes.filter(|node| !node.address.is_empty()).count() > 1 {
         return None;
     }
-    let has_failed = |disk: &&DiskInfo| {
-        let condition = disk.report.as_ref().map(wire::DiskStatus::condition);
+    let has_failed = |disk: &&&DiskInfo| {
         disk.is_ready == Some(false)
-            && places.of(disk).is_some()
-            && condition != Some(wire::DiskCondition::LeftOut)
+            && info.disk_place(disk).is_some()
+            && disk.condition() != Some(wire::DiskCondition::LeftOut)
     };
     let failed = disks.iter().filter(has_failed).count();
     let at_most = limits::METADATA_COPIES.saturating_sub(failed);
-    let counted = status.metadata_copies.map(|copies| copies as usize);
+    let counted = info.status.metadata_copies.map(|copies| copies as usize);
     Some(counted.map_or(at_most, |counted| counted.min(at_most)))
 }
 
-fn rollbacks(places: &DiskPlaces<'_>, disks: &[DiskInfo]) -> Rollbacks {
+fn rollbacks(info: &ClusterInfo, disks: &[&DiskInfo]) -> Rollbacks {
     let named = |state| {
         let chosen = disks.iter().filter(|disk| disk.rollback == state);
-        chosen.map(|disk| places.name(disk)).collect()
+        chosen.map(|disk| info.disk_name(disk)).collect()
     };
     Rollbacks {
         stale: named(wire::Rollback::Stale),
@@ -142,7 +100,7 @@ fn repairable(listed: u64, repair: Option<&wire::RepairAnswer>) -> u64 {
     let Some(repair) = repair else {
         return listed;
     };
-    match RepairInfo::lost(repair).chunks {
+    match repair::lost(repair).chunks {
         0 => listed,
         lost => listed.min(repair.degraded_chunks.saturating_sub(lost)),
     }
@@ -151,7 +109,7 @@ fn repairable(listed: u64, repair: Option<&wire::RepairAnswer>) -> u64 {
 /// How many more failure domains the least protected data can lose, if the answer of the leader tells.
 fn counted_spare(repair: &wire::RepairAnswer, missing: &[&DiskInfo]) -> Option<i64> {
     // The status is another answer, perhaps of another replica, and may know of a failure earlier.
-    let is_known = |disk: &&DiskInfo| repair.away.iter().any(|away| away.disk == disk.id);
+    let is_known = |disk: &&DiskInfo| disk.away.is_some();
     // Without data, the disks tell what the next object will survive.
     if repair.counting || repair.protection.is_empty() || !missing.iter().all(is_known) {
         return None;
@@ -160,194 +118,121 @@ fn counted_spare(repair: &wire::RepairAnswer, missing: &[&DiskInfo]) -> Option<i
 }
 
 /// The members that vote, or will vote again once they have rebuilt their metadata.
-fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], status: &wire::StatusAnswer) -> Voters {
-    let knows_votes = nodes.iter().any(|node| node.votes);
-    let nodes = nodes
-        .iter()
-        .filter(|node| node.roles.contains(&NodeRole::Metadata));
-    let rejoins = |node: &NodeInfo| status.rejoining.contains(&node.id);
-    let nodes = nodes.filter(|node| node.votes || rejoins(node) || !knows_votes);
-    let is_unheard = |node: &NodeInfo| {
-        node.silent_ms.is_none() && missing_disks.iter().any(|disk| disk.node == node.id)
+fn voters(info: &ClusterInfo, missing_disks: &[&DiskInfo]) -> Voters {
+    let (nodes, status) = (info.cluster.nodes.iter(), &info.status);
+    let knows_votes = nodes.clone().any(|node| info.votes(node));
+    let nodes = nodes.filter(|node| has_role(node, wire::Role::Metadata));
+    let rejoins = |node: &wire::Node| status.rejoining.contains(&node.node);
+    let nodes = nodes.filter(|node| info.votes(node) || rejoins(node) || !knows_votes);
+    let is_unheard = |node: &wire::Node| {
+        silent_ms(node, status).is_none() && missing_disks.iter().any(|disk| disk.node == node.node)
     };
-    let trouble = |node: &NodeInfo| {
-        if node.is_silent() || is_unheard(node) {
-            return Some(node.name());
-        }
-        if rejoins(node) {
-            let name = node.name();
-            return Some(format!(
-                "{name} (it runs, but verifies or rebuilds its metadata)"
-            ));
-        }
-        let is_stalled = status.stalled.contains(&node.id);
-        is_stalled.then(|| format!("{} (it runs, but is behind)", node.name()))
+    let mut voters = Voters {
+        all: nodes.clone().count().min(limits::VOTERS_MAX),
+        ..Voters::default()
     };
-    let all = nodes.clone().count().min(limits::VOTERS_MAX);
-    let mut missing: Vec<String> = nodes.clone().filter_map(trouble).collect();
-    let working: Vec<&NodeInfo> = nodes.filter(|node| trouble(node).is_none()).collect();
-    let mut current: Vec<u64> = working.iter().map(|node| node.id).collect();
+    let mut working = Vec::new();
+    for node in nodes {
+        let name = info.node_name(node.node);
+        if is_silent(node, status) || is_unheard(node) {
+            voters.offline.push(node.node);
+            voters.missing.push(name);
+        } else if rejoins(node) {
+            let remark = "it runs, but verifies or rebuilds its metadata";
+            voters.missing.push(format!("{name} ({remark})"));
+        } else if status.stalled.contains(&node.node) {
+            voters
+                .missing
+                .push(format!("{name} (it runs, but is behind)"));
+        } else {
+            voters.current.push(node.node);
+            working.push(node);
+        }
+    }
     // Relayed calls arrive, so broken links use up the reserve and never the majority.
-    let reserve = (all.saturating_sub(1) / 2).saturating_sub(missing.len());
-    for (node, name) in with_broken_links(working, status).into_iter().take(reserve) {
-        current.retain(|other| *other != node);
-        missing.push(name);
+    let reserve = voters.reserve().unwrap_or(0);
+    for (node, name) in with_broken_links(info, working).into_iter().take(reserve) {
+        voters.current.retain(|other| *other != node);
+        voters.missing.push(name);
     }
-    Voters {
-        all,
-        missing,
-        current,
-    }
+    voters
 }
 
 /// Names one end of each broken link between `voters`. The two ends need a third voter to form a majority.
-fn with_broken_links(
-    mut voters: Vec<&NodeInfo>,
-    status: &wire::StatusAnswer,
-) -> Vec<(u64, String)> {
-    let reports = |from: &NodeInfo, to: &NodeInfo| {
-        let heard = status.health.iter().filter(|heard| heard.node == from.id);
+fn with_broken_links(info: &ClusterInfo, mut voters: Vec<&wire::Node>) -> Vec<(u64, String)> {
+    let reports = |from: &wire::Node, to: &wire::Node| {
+        let heard = info.status.health.iter();
         let mut faults = heard
+            .filter(|heard| heard.node == from.node)
             .filter_map(|heard| heard.health.as_ref())
             .flat_map(|health| &health.faults);
         faults.any(|fault| fault.kind == FaultKind::Link.name() && fault.part == to.address)
     };
     let mut names = Vec::new();
     while let Some(voter) = voters.pop() {
-        let is_cut_off = |other: &&&NodeInfo| reports(voter, other) || reports(other, voter);
+        let is_cut_off = |other: &&&wire::Node| reports(voter, other) || reports(other, voter);
         if let Some(other) = voters.iter().find(is_cut_off) {
-            let (name, other) = (voter.name(), other.name());
+            let (name, other) = (info.node_name(voter.node), info.node_name(other.node));
             let name = format!("{name} (it runs, but its link to {other} is broken)");
-            names.push((voter.id, name));
+            names.push((voter.node, name));
         }
     }
     names
 }
 
-impl NodeInfo {
-    /// Whether the node has not reported for too long.
-    #[must_use]
-    pub fn is_silent(&self) -> bool {
-        let silent = self.silent_ms.map(u128::from);
-        silent.is_some_and(|silent| silent > tuning::NODE_SILENT.as_millis())
-    }
-
-    fn name(&self) -> String {
-        match self.address.as_str() {
-            "" => format!("node {:016x}", self.id),
-            address if self.is_replaced => format!(
-                "node {:016x} (already replaced at {address}; `cairn admin repair` shows the rebuild)",
-                self.id
-            ),
-            address => address.to_owned(),
+/// Names the missing disks among `disks` that are not lost. A node without any other disk is named as a whole.
+fn missing_names(info: &ClusterInfo, disks: &[&DiskInfo]) -> Vec<String> {
+    let (mut names, mut unknown) = (BTreeSet::new(), Vec::new());
+    let missing = disks.iter().filter(|disk| disk.is_missing());
+    for disk in missing.filter(|disk| !disk.is_lost()) {
+        let mut of_node = disks.iter().filter(|other| other.node == disk.node);
+        let is_whole = of_node.all(|other| other.is_missing());
+        if is_whole && !info.is_server() && info.node(disk.node).is_some() {
+            names.insert(info.node_name(disk.node));
+        } else if let Some(place) = info.disk_place(disk) {
+            names.insert(place);
+        } else {
+            unknown.push(*disk);
         }
+    }
+    names.extend(guess_names(info, &unknown));
+    names.into_iter().collect()
+}
+
+/// Names disks that no process has opened. The processes report the directories that they miss, but not which disk
+/// was in which of them.
+fn guess_names(info: &ClusterInfo, unknown: &[&DiskInfo]) -> Vec<String> {
+    let reports = info.status.nodes.iter().flat_map(|node| &node.disks);
+    let nameless = reports.filter(|disk| disk.disk.is_empty() && !disk.directory.is_empty());
+    let missing: Vec<String> = nameless.map(|disk| disk.directory.clone()).collect();
+    match unknown.len() {
+        0 => Vec::new(),
+        number if info.is_server() && number == missing.len() => missing,
+        number if info.is_server() && number < missing.len() => {
+            vec![format!("{number} of {}", missing.join(", "))]
+        }
+        _ => unknown.iter().map(|disk| info.disk_name(disk)).collect(),
     }
 }
 
-/// Names disks by their places.
-pub(super) struct DiskPlaces<'a> {
-    nodes: &'a [NodeInfo],
-    is_server: bool,
-}
-
-impl<'a> DiskPlaces<'a> {
-    pub(super) fn new(nodes: &'a [NodeInfo]) -> Self {
-        Self {
-            nodes,
-            // A server has no address for other members.
-            is_server: nodes.iter().all(|node| node.address.is_empty()),
+/// The directories that share a device.
+fn shared_devices(info: &ClusterInfo, disks: &[&DiskInfo]) -> Vec<Vec<String>> {
+    let mut devices: BTreeMap<(u64, &str), Vec<String>> = BTreeMap::new();
+    for disk in disks {
+        if let (Some(device), Some(place)) = (disk.shared_device(), info.disk_place(disk)) {
+            devices.entry(device).or_default().push(place);
         }
     }
-
-    /// The address of a node, or its id.
-    pub(super) fn node(&self, id: u64) -> String {
-        let node = self.nodes.iter().find(|node| node.id == id);
-        node.map_or_else(|| format!("node {id:016x}"), NodeInfo::name)
-    }
-
-    /// The place of a disk, or its id.
-    pub(super) fn name(&self, disk: &DiskInfo) -> String {
-        let id = || format!("disk {}", hex::encode(&disk.id));
-        self.of(disk).unwrap_or_else(id)
-    }
-
-    /// Names the `missing` disks among `disks`. A node without any other disk is named as a whole.
-    fn missing(
-        &self,
-        disks: &[&DiskInfo],
-        missing: &[&DiskInfo],
-        status: &wire::StatusAnswer,
-    ) -> Vec<String> {
-        let (mut names, mut unknown) = (BTreeSet::new(), Vec::new());
-        for disk in missing
-            .iter()
-            .filter(|disk| disk.leaving != Some(DiskLeaving::Lost))
-        {
-            let is_on = |other: &&&DiskInfo| other.node == disk.node;
-            let is_whole =
-                disks.iter().filter(is_on).count() == missing.iter().filter(is_on).count();
-            let node = self.nodes.iter().find(|node| node.id == disk.node);
-            match (node.filter(|_| is_whole && !self.is_server), self.of(disk)) {
-                (Some(node), _) => drop(names.insert(node.name())),
-                (None, Some(place)) => drop(names.insert(place)),
-                (None, None) => unknown.push(*disk),
-            }
-        }
-        names.extend(self.guess(&unknown, status));
-        names.into_iter().collect()
-    }
-
-    /// Names disks that no process has opened. The processes report the directories that they miss, but not which disk
-    /// was in which of them.
-    fn guess(&self, unknown: &[&DiskInfo], status: &wire::StatusAnswer) -> Vec<String> {
-        let reports = status.nodes.iter().flat_map(|node| &node.disks);
-        let nameless = reports.filter(|disk| disk.disk.is_empty() && !disk.directory.is_empty());
-        let missing: Vec<String> = nameless.map(|disk| disk.directory.clone()).collect();
-        match unknown.len() {
-            0 => Vec::new(),
-            number if self.is_server && number == missing.len() => missing,
-            number if self.is_server && number < missing.len() => {
-                vec![format!("{number} of {}", missing.join(", "))]
-            }
-            _ => unknown
-                .iter()
-                .map(|disk| format!("disk {}", hex::encode(&disk.id)))
-                .collect(),
-        }
-    }
-
-    /// The directory of a disk, with its node in a cluster.
-    pub(super) fn of(&self, disk: &DiskInfo) -> Option<String> {
-        let directory = disk.report.as_ref()?.directory.as_str();
-        let directory = directory.strip_suffix("/shards").unwrap_or(directory);
-        let node = self.nodes.iter().find(|node| node.id == disk.node);
-        match (directory, node.filter(|_| !self.is_server)) {
-            ("", _) => None,
-            (_, Some(node)) => Some(format!("{directory} on {}", node.name())),
-            (_, None) => Some(directory.to_owned()),
-        }
-    }
-
-    /// The directories that share a device.
-    fn shared(&self, disks: &[&DiskInfo]) -> Vec<Vec<String>> {
-        let mut devices: BTreeMap<(u64, &str), Vec<String>> = BTreeMap::new();
-        for disk in disks {
-            if let (Some(device), Some(place)) = (disk.shared_device(), self.of(disk)) {
-                devices.entry(device).or_default().push(place);
-            }
-        }
-        devices
-            .into_values()
-            .filter(|places| places.len() > 1)
-            .collect()
-    }
+    devices
+        .into_values()
+        .filter(|places| places.len() > 1)
+        .collect()
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use bytes::Bytes;
 
-    use super::super::ClusterInfo;
     use super::*;
 
     const RECENT: u64 = 2_000;
@@ -483,6 +368,7 @@ pub(super) mod tests {
             survival(&store).voters.unwrap().missing,
             ["n4 (it runs, but is behind)"]
         );
+        assert!(survival(&store).voters.unwrap().offline.is_empty());
         store.1.rejoining = store.1.stalled.clone();
         assert_eq!(
             survival(&store).voters.unwrap().missing,
@@ -533,7 +419,9 @@ pub(super) mod tests {
             (&found.missing[..], found.losses_now()),
             (&["n4".to_owned()][..], Some(1))
         );
-        assert_eq!(found.voters.unwrap().missing, ["n4"]);
+        let voters = found.voters.unwrap();
+        assert_eq!(voters.missing, ["n4"]);
+        assert_eq!(voters.offline, [4]);
     }
 
     #[test]

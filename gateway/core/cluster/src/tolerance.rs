@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cairn_api::cluster::Tolerance;
-use cairn_api::states::{DiskLeaving, FailingPart};
+use cairn_api::states::FailingPart;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, DomainLevel};
 use cairn_placement::store_model::{
@@ -14,23 +14,29 @@ use cairn_placement::{ShardSpread, Survival};
 use cairn_wire::metadata as wire;
 use cairn_wire::pools::PoolCoding;
 
-use super::info::{ClusterInfo, DiskInfo, NodeInfo};
-use super::survival::DiskPlaces;
+use super::info::{ClusterInfo, DiskInfo};
+
+/// Counts the failures that a cluster tolerates now. Returns `None` before it is founded.
+pub(super) fn of(info: &ClusterInfo, is_reachable: &dyn Fn(DiskId) -> bool) -> Option<Tolerance> {
+    let facts = ToleranceFacts {
+        info,
+        survival: info.survival.as_ref()?,
+        is_reachable,
+    };
+    Some(facts.tolerance())
+}
 
 /// All that the tolerance follows from.
-pub(super) struct ToleranceFacts<'a> {
-    pub(super) info: &'a ClusterInfo,
-    pub(super) survival: &'a Survival,
-    pub(super) cluster: &'a wire::ClusterAnswer,
-    pub(super) status: &'a wire::StatusAnswer,
-    pub(super) repair: Option<&'a wire::RepairAnswer>,
+struct ToleranceFacts<'a> {
+    info: &'a ClusterInfo,
+    survival: &'a Survival,
     /// Whether the node of a disk responds to this gateway, which notices a failure seconds before the metadata does.
-    pub(super) is_reachable: &'a dyn Fn(DiskId) -> bool,
+    is_reachable: &'a dyn Fn(DiskId) -> bool,
 }
 
 impl ToleranceFacts<'_> {
-    pub(super) fn tolerance(&self) -> Tolerance {
-        let (store, standard) = (self.model(), self.cluster.classes.first());
+    fn tolerance(&self) -> Tolerance {
+        let (store, standard) = (self.model(), self.info.cluster.classes.first());
         let level = standard.and_then(|class| DomainLevel::from_name(&class.domain));
         let level = level.unwrap_or(DomainLevel::Disk);
         let failures = store.tolerated_failures(level, &self.margins(level), &self.classes());
@@ -56,9 +62,8 @@ impl ToleranceFacts<'_> {
         if is_readable {
             describe(&mut tolerance, failures.reads, failures.shards, &store);
         }
-        let places = DiskPlaces::new(&self.info.nodes);
         let unreachable = unreachable.iter();
-        let names: Vec<String> = unreachable.map(|node| places.node(*node)).collect();
+        let names: Vec<String> = unreachable.map(|node| self.info.node_name(*node)).collect();
         let names = cairn_placement::survival::names(&names);
         let sentence = names.map(|names| {
             // A node that the metadata does not miss yet can be counted both as failed and as the next failure.
@@ -69,12 +74,11 @@ impl ToleranceFacts<'_> {
     }
 
     fn model(&self) -> StoreModel<'_> {
-        let node = |id: u64| self.info.nodes.iter().find(|node| node.id == id);
         let disks = self.info.disks.iter().filter_map(|disk| {
             let location = Location {
                 node: disk.node,
                 zone: &disk.zone,
-                address: node(disk.node).map_or("", |node| &node.address),
+                address: self.info.address(disk.node).unwrap_or_default(),
                 device: disk.shared_device().map_or("", |(_, device)| device),
             };
             let ability = match &disk.report {
@@ -93,11 +97,12 @@ impl ToleranceFacts<'_> {
         let unreachable = self.unreachable_nodes();
         let current = voters.iter().flat_map(|voters| &voters.current);
         let current = current
-            .filter_map(|id| node(*id))
-            .filter(|node| node.votes && !unreachable.contains(&node.id) && !self.has_no_copy(node))
+            .filter_map(|id| self.info.node(*id))
+            .filter(|node| self.info.votes(node) && !self.has_no_copy(node))
+            .filter(|node| !unreachable.contains(&node.node))
             .map(|node| CurrentVoter {
                 location: Location {
-                    node: node.id,
+                    node: node.node,
                     zone: &node.zone,
                     address: &node.address,
                     device: "",
@@ -112,9 +117,9 @@ impl ToleranceFacts<'_> {
     }
 
     fn classes(&self) -> Vec<ClassLayout<'_>> {
-        let pools = self.cluster.pool_set();
+        let pools = self.info.cluster.pool_set();
         let layout = |PoolCoding { pool, coding }| {
-            let (rule, rows) = (pools.rule(pool)?, self.cluster.table(pool).iter());
+            let (rule, rows) = (pools.rule(pool)?, self.info.cluster.table(pool).iter());
             let rows = rows.filter_map(|row| cairn_data::view::partition(row).ok());
             let spread = ShardSpread {
                 level: rule.level().unwrap_or(DomainLevel::Disk),
@@ -135,23 +140,14 @@ impl ToleranceFacts<'_> {
             && self.survival.repair.metadata_copies.is_some()
     }
 
-    fn away(&self, disk: &DiskInfo) -> Option<&wire::AwayDisk> {
-        self.repair?.away.iter().find(|away| away.disk == disk.id)
-    }
-
-    fn is_reported_missing(&self, disk: &DiskInfo) -> bool {
-        disk.leaving == Some(DiskLeaving::Lost)
-            || (disk.report.is_some() && disk.is_ready != Some(true))
-            || self.away(disk).is_some()
-    }
-
     /// Whether only this gateway knows that the disk is missing.
     fn is_unreachable(&self, disk: &DiskInfo) -> bool {
-        !self.is_reported_missing(disk) && !disk_id(disk).is_some_and(self.is_reachable)
+        !disk.is_missing() && disk.away.is_none() && !disk_id(disk).is_some_and(self.is_reachable)
     }
 
+    /// Whether the reports, the leader or this gateway miss the disk.
     fn is_missing(&self, disk: &DiskInfo) -> bool {
-        self.is_reported_missing(disk) || self.is_unreachable(disk)
+        disk.is_missing() || disk.away.is_some() || self.is_unreachable(disk)
     }
 
     fn unreachable_nodes(&self) -> BTreeSet<u64> {
@@ -166,9 +162,14 @@ impl ToleranceFacts<'_> {
         disks.any(|disk| disk.partitions > 0 && self.is_missing(disk))
             || survival.losses_now() != Some(survival.losses())
             || survival.voters.as_ref().is_some_and(lacks_voter)
-            || self.info.nodes.iter().any(|node| self.has_no_copy(node))
-            || !self.status.rejoining.is_empty()
-            || self.repair.and_then(|repair| repair.least_spare).is_some()
+            || self
+                .info
+                .cluster
+                .nodes
+                .iter()
+                .any(|node| self.has_no_copy(node))
+            || !self.info.status.rejoining.is_empty()
+            || self.info.repair.iter().any(|all| all.least_spare.is_some())
     }
 
     /// The margins of `STANDARD`, and of the weakest data of any storage class.
@@ -180,22 +181,20 @@ impl ToleranceFacts<'_> {
             let uncounted = uncounted.filter_map(disk_id).collect();
             DataMargin { domains, uncounted }
         };
-        let counted = self.repair.filter(|repair| !repair.counting);
+        let counted = self.info.repair.as_ref().filter(|repair| !repair.counting);
         let stored = counted.and_then(|all| all.protection.iter().map(|data| data.spare).min());
         let weakest = if let Some(spare) = stored {
             let spare = usize::try_from(spare).unwrap_or(0);
-            margin(spare, &|disk| self.away(disk).is_none())
+            margin(spare, &|disk| disk.away.is_none())
         } else {
             // Without counted data, the schemes tell what the next object will survive.
-            let pools = self.cluster.pool_set();
+            let pools = self.info.cluster.pool_set();
             let schemes = active_schemes(pools.all()).map(|own| pools.losses(own).of(Some(level)));
-            let is_emptied = |away: &wire::AwayDisk| away.remedy() == wire::Remedy::Emptied;
-            let has_slots = |disk: &DiskInfo| !self.away(disk).is_some_and(is_emptied);
-            margin(schemes.min().unwrap_or(0), &has_slots)
+            margin(schemes.min().unwrap_or(0), &|disk| !disk.is_rebuilt())
         };
         let mut standard = self.survival.losses_now().unwrap_or(0);
         // Copies of the metadata on one SSD are lost together, which only the heartbeat of their process knows.
-        let devices = self.reported_copies(self.status.leader);
+        let devices = self.reported_copies(self.info.status.leader);
         if let Some(copies) = devices.filter(|_| self.is_one_machine()) {
             standard = standard.min((copies as usize).saturating_sub(1));
         }
@@ -203,19 +202,24 @@ impl ToleranceFacts<'_> {
     }
 
     fn reported_copies(&self, node: u64) -> Option<u32> {
-        let report = self.status.health.iter().find(|one| one.node == node)?;
+        let report = self
+            .info
+            .status
+            .health
+            .iter()
+            .find(|one| one.node == node)?;
         report.health.as_ref()?.metadata_copies
     }
 
     /// Whether a voter runs, but has had to close its metadata.
-    fn has_no_copy(&self, node: &NodeInfo) -> bool {
-        node.votes && self.reported_copies(node.id) == Some(0)
+    fn has_no_copy(&self, node: &wire::Node) -> bool {
+        self.info.votes(node) && self.reported_copies(node.node) == Some(0)
     }
 
     /// The copies of a voter that works. A copy on a failed disk may not have met the error yet.
-    fn metadata_copies(&self, node: &NodeInfo) -> usize {
-        let copies = self.reported_copies(node.id);
-        let has_failed = |disk: &&DiskInfo| disk.node == node.id && disk.is_ready == Some(false);
+    fn metadata_copies(&self, node: &wire::Node) -> usize {
+        let copies = self.reported_copies(node.node);
+        let has_failed = |disk: &&DiskInfo| disk.node == node.node && disk.is_ready == Some(false);
         let failed = self.info.disks.iter().filter(has_failed).count();
         (copies.unwrap_or(1) as usize).saturating_sub(failed).max(1)
     }

@@ -2,7 +2,6 @@
 
 use cairn_api::changes::ChangeLog;
 use cairn_api::routes;
-use cairn_service::cluster::KeepChanges;
 
 use super::call::Call;
 use crate::api_error::ApiResult;
@@ -13,11 +12,7 @@ pub(super) async fn show(call: Call<routes::ChangeLog>) -> ApiResult<ChangeLog> 
 
 pub(super) async fn limit(call: Call<routes::KeepChanges>) -> ApiResult<ChangeLog> {
     let limits = call.document("limits of the change log")?;
-    let keep = KeepChanges {
-        changes: limits.keep_changes,
-        seconds: limits.keep_seconds,
-    };
-    Ok(call.service.cluster().keep_changes(keep).await?)
+    Ok(call.service.cluster().keep_changes(limits).await?)
 }
 
 #[cfg(test)]

@@ -1,9 +1,8 @@
 //! `/v1/disks/{id}`: sets the kinds of disks, lets them leave the cluster, and removes them.
 
-use cairn_api::cluster::{Cluster, DiskDeparture};
+use cairn_api::cluster::Cluster;
 use cairn_api::routes;
 use cairn_model::DiskId;
-use cairn_service::cluster::LeaveDisk;
 use cairn_wire::metadata::DiskKind;
 
 use super::call::Call;
@@ -14,31 +13,23 @@ pub(super) async fn set_kind(call: Call<routes::SetDiskKind>) -> ApiResult<Clust
     let document = call.document("the kind of a disk")?;
     let kind = codings::kind(&document.kind, &[DiskKind::Ssd, DiskKind::Hdd])?;
     let disk = parse(&call.route.id)?;
-    let cluster = call.service.cluster().set_disk_kind(disk, kind).await?;
-    Ok(cluster.describe())
+    Ok(call.service.cluster().set_disk_kind(disk, kind).await?)
 }
 
 pub(super) async fn leave(call: Call<routes::LeaveDisk>) -> ApiResult<Cluster> {
-    let DiskDeparture { lost, force } = call.document("how it leaves")?;
-    let leave = LeaveDisk {
-        is_lost: lost,
-        force,
-    };
+    let leave = call.document("how it leaves")?;
     let disk = parse(&call.route.id)?;
-    let cluster = call.service.cluster().leave_disk(disk, leave).await?;
-    Ok(cluster.describe())
+    Ok(call.service.cluster().leave_disk(disk, leave).await?)
 }
 
 pub(super) async fn stay(call: Call<routes::KeepDisk>) -> ApiResult<Cluster> {
     let disk = parse(&call.route.id)?;
-    let cluster = call.service.cluster().keep_disk(disk).await?;
-    Ok(cluster.describe())
+    Ok(call.service.cluster().keep_disk(disk).await?)
 }
 
 pub(super) async fn remove(call: Call<routes::RemoveDisk>) -> ApiResult<Cluster> {
     let disk = parse(&call.route.id)?;
-    let cluster = call.service.cluster().remove_disk(disk).await?;
-    Ok(cluster.describe())
+    Ok(call.service.cluster().remove_disk(disk).await?)
 }
 
 fn parse(id: &str) -> ApiResult<DiskId> {

@@ -12,14 +12,12 @@ pub(super) async fn lose(call: Call<routes::LoseNode>) -> ApiResult<Cluster> {
     let NodeLoss { force } = call.document("how it is lost")?;
     let control = call.service.cluster();
     let node = parse(&call.route.id)?;
-    let cluster = control.lose_node(node, LoseNode { force }).await?;
-    Ok(cluster.describe())
+    Ok(control.lose_node(node, LoseNode { force }).await?)
 }
 
 pub(super) async fn remove(call: Call<routes::RemoveNode>) -> ApiResult<Cluster> {
     let node = parse(&call.route.id)?;
-    let cluster = call.service.cluster().remove_node(node).await?;
-    Ok(cluster.describe())
+    Ok(call.service.cluster().remove_node(node).await?)
 }
 
 pub(super) async fn check_stop(call: Call<routes::CheckNodeStop>) -> ApiResult<StopCheck> {

@@ -3,21 +3,12 @@
 use cairn_api::codings::{StorageClass, StorageClasses};
 use cairn_api::routes;
 use cairn_model::Coding;
-use cairn_service::cluster::ClassCoding;
 
 use super::call::Call;
 use crate::api_error::{ApiError, ApiResult};
 
-fn render(class: ClassCoding) -> StorageClass {
-    StorageClass {
-        name: class.name,
-        coding: class.coding.to_string(),
-    }
-}
-
 pub(super) async fn list(call: Call<routes::StorageClasses>) -> ApiResult<StorageClasses> {
-    let classes = call.service.cluster().class_codings().await?;
-    let storage_classes = classes.into_iter().map(render).collect();
+    let storage_classes = call.service.cluster().class_codings().await?;
     Ok(StorageClasses { storage_classes })
 }
 
@@ -25,19 +16,11 @@ pub(super) async fn set(call: Call<routes::SetStorageClass>) -> ApiResult<Storag
     let document = call.document("a storage class")?;
     let coding = Coding::parse(&document.coding);
     let coding = coding.map_err(|error| ApiError::invalid(error.to_string()))?;
-    let service = &call.service;
-    let class = service
-        .cluster()
-        .set_class_coding(&call.route.name, Some(coding))
-        .await?;
-    Ok(render(class))
+    let (cluster, name) = (call.service.cluster(), &call.route.name);
+    Ok(cluster.set_class_coding(name, Some(coding)).await?)
 }
 
 pub(super) async fn reset(call: Call<routes::ResetStorageClass>) -> ApiResult<StorageClass> {
-    let class = call
-        .service
-        .cluster()
-        .set_class_coding(&call.route.name, None)
-        .await?;
-    Ok(render(class))
+    let cluster = call.service.cluster();
+    Ok(cluster.set_class_coding(&call.route.name, None).await?)
 }

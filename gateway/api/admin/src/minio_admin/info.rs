@@ -1,12 +1,13 @@
 //! `mc admin info`: the servers, their disks, and what the buckets contain.
 
+use cairn_api::cluster::{Disk, Node};
 use cairn_api::usage::Usage;
 use cairn_identity::OperatorAction;
 use cairn_identity::users::ROOT;
 use cairn_model::quota::QuotaHolder;
 use cairn_policy::Resource;
 use cairn_s3::{S3Error, Timestamp};
-use cairn_service::cluster::{ClusterInfo, DiskInfo, NodeInfo};
+use cairn_service::cluster::ClusterInfo;
 use serde_json::{Value, json};
 
 use super::ask::{Ask, Reply};
@@ -48,15 +49,14 @@ async fn totals(
 }
 
 /// Describes a disk. `mc` takes the first disks of each set for the capacity, and those behind them for the parity.
-fn disk(disk: &DiskInfo, index: usize, width: usize) -> Value {
-    let report = disk.report.as_ref();
-    let (free, total) = report.map_or((0, 0), |report| (report.free, report.total));
-    let directory = report.map_or("", |report| report.directory.as_str());
+fn disk(disk: &Disk, index: usize, width: usize) -> Value {
+    let (free, total) = (disk.free.unwrap_or(0), disk.total.unwrap_or(0));
+    let directory = disk.directory.as_deref().unwrap_or_default();
     json!({
         "endpoint": directory,
         "path": directory,
-        "uuid": hex::encode(&disk.id),
-        "state": if disk.is_ready == Some(true) { "ok" } else { "offline" },
+        "uuid": disk.id,
+        "state": if disk.ready == Some(true) { "ok" } else { "offline" },
         "totalspace": total,
         "availspace": free,
         "usedspace": total.saturating_sub(free),
@@ -67,13 +67,8 @@ fn disk(disk: &DiskInfo, index: usize, width: usize) -> Value {
 }
 
 /// Describes a server. The uptime is known of the one that answers if it is the only one.
-fn server(
-    endpoint: &str,
-    node: Option<&NodeInfo>,
-    disks: Vec<Value>,
-    uptime: Option<u64>,
-) -> Value {
-    let is_online = node.is_none_or(|node| node.silent_ms.is_some() && !node.is_silent());
+fn server(endpoint: &str, node: Option<&Node>, disks: Vec<Value>, uptime: Option<u64>) -> Value {
+    let is_online = node.is_none_or(|node| node.silent_ms.is_some() && !node.is_offline());
     let state = if is_online { "online" } else { "offline" };
     let mut shown = json!({
         "state": state,
@@ -87,25 +82,25 @@ fn server(
         members.insert("uptime".to_owned(), json!(uptime));
     }
     let own = Some(env!("CARGO_PKG_VERSION"));
-    let version = node.map_or(own, |node| node.build.version.as_deref());
+    let version = node.map_or(own, |node| node.build.as_ref()?.version.as_deref());
     if let (Some(version), Some(members)) = (version, shown.as_object_mut()) {
         members.insert("version".to_owned(), json!(version));
     }
     shown
 }
 
-fn render(cluster: &ClusterInfo, totals: &Totals, host: &str, uptime: u64) -> Value {
-    let class = cluster.cluster.classes.first();
+fn render(info: &ClusterInfo, totals: &Totals, host: &str, uptime: u64) -> Value {
+    let (cluster, class) = (info.describe(), info.cluster.classes.first());
     let coding = class.and_then(|class| class.coding);
     let (data, parity) = coding.map_or((1, 0), |coding| (coding.data, coding.parity));
     let width = usize::try_from(data + parity).unwrap_or(1).max(1);
-    let disks: Vec<(u64, Value)> = cluster
+    let disks: Vec<(&str, Value)> = cluster
         .disks
         .iter()
         .enumerate()
-        .map(|(index, one)| (one.node, disk(one, index, width)))
+        .map(|(index, one)| (one.node.as_str(), disk(one, index, width)))
         .collect();
-    let of = |node: Option<u64>| -> Vec<Value> {
+    let of = |node: Option<&str>| -> Vec<Value> {
         let own = disks
             .iter()
             .filter(|(id, _)| node.is_none_or(|node| node == *id));
@@ -116,7 +111,7 @@ fn render(cluster: &ClusterInfo, totals: &Totals, host: &str, uptime: u64) -> Va
         .iter()
         .filter(|node| cluster.disks.iter().any(|disk| disk.node == node.id));
     let mut servers: Vec<Value> = nodes
-        .map(|node| server(&node.address, Some(node), of(Some(node.id)), None))
+        .map(|node| server(&node.address, Some(node), of(Some(&node.id)), None))
         .collect();
     if servers.len() < 2 {
         servers = vec![server(host, None, of(None), Some(uptime))];
@@ -124,11 +119,11 @@ fn render(cluster: &ClusterInfo, totals: &Totals, host: &str, uptime: u64) -> Va
     let online = cluster
         .disks
         .iter()
-        .filter(|disk| disk.is_ready == Some(true))
+        .filter(|disk| disk.ready == Some(true))
         .count();
     json!({
         "mode": "online",
-        "deploymentID": hex::encode(&cluster.cluster.cluster),
+        "deploymentID": cluster.cluster,
         "buckets": { "count": totals.buckets },
         "objects": { "count": totals.objects },
         "versions": { "count": totals.versions },
@@ -221,15 +216,11 @@ mod tests {
                 version,
                 commit: None,
             };
-            let node = NodeInfo {
-                id: 1,
+            let node = Node {
                 address: "n1:9100".to_owned(),
-                zone: String::new(),
-                roles: vec![cairn_api::states::NodeRole::Storage],
-                votes: true,
                 silent_ms: Some(100),
-                is_replaced: false,
-                build,
+                build: Some(build),
+                ..Node::default()
             };
             let shown = server(&node.address, Some(&node), Vec::new(), None);
             shown.get("version").cloned()

@@ -39,15 +39,7 @@ impl Store {
 
     fn tolerance(&self) -> Tolerance {
         let info = ClusterInfo::with_repair(&self.cluster, &self.status, self.repair.clone());
-        let facts = ToleranceFacts {
-            info: &info,
-            survival: info.survival.as_ref().unwrap(),
-            cluster: &self.cluster,
-            status: &self.status,
-            repair: self.repair.as_ref(),
-            is_reachable: &|disk| Some(disk) != self.unreachable,
-        };
-        facts.tolerance()
+        of(&info, &|disk| Some(disk) != self.unreachable).unwrap()
     }
 
     fn reads(&self) -> usize {
