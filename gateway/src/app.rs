@@ -21,12 +21,14 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
+use axum::response::IntoResponse as _;
 use axum::routing::{any, get};
 use cairn_admin::{json_api, minio_admin};
 use cairn_api::route::Route as _;
 use cairn_api::routes;
 use cairn_data::origin::{self, Cause};
 use cairn_model::RowVersion;
+use cairn_requests::{admit_response, json::JsonError};
 use cairn_rpc::trace;
 use cairn_s3::target::RESERVED_SEGMENTS;
 use cairn_s3::{Kind, S3Error, Target, Timestamp, error};
@@ -204,7 +206,7 @@ fn route<'a>(
             let router = router.clone();
             Box::pin(access_lines::follow(inner, request, |request| {
                 router.oneshot(request).map(|response| match response {
-                    Ok(response) => response,
+                    Ok(response) => admit_response::<_, JsonError>(response).into_response(),
                     Err(never) => match never {},
                 })
             }))

@@ -33,7 +33,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use cairn_requests::json::JsonError;
-use cairn_requests::trail;
+use cairn_requests::{admit_response, trail};
 use cairn_telemetry::RequestId;
 use http::{HeaderValue, Method, Request, Response, request};
 
@@ -59,7 +59,7 @@ pub(crate) async fn answer(
     if operation != "refused" {
         trail::operation(operation);
     }
-    let response = outcome.unwrap_or_else(|refused| {
+    let response = outcome.and_then(admit_response).unwrap_or_else(|refused| {
         refused.log(&id, operation);
         let code = HeaderValue::from_static(refused.code());
         let mut response = refused.into_response();

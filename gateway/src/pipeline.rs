@@ -21,7 +21,7 @@ use axum::extract::State;
 use cairn_identity::{Identity, Origin, User};
 use cairn_policy::Resource;
 use cairn_requests::body::Incoming;
-use cairn_requests::{Client, HttpConditions, trail};
+use cairn_requests::{Client, HttpConditions, admit_response, trail};
 use cairn_rpc::read_index::{self, RequestEffect};
 use cairn_s3::api::acl;
 use cairn_s3::{BucketName, Code, Head, Kind, Op, S3Error, Target, error, form, headers, minio};
@@ -64,6 +64,7 @@ pub(crate) async fn respond(
     };
     let (operation, outcome) =
         read_index::of_request(effect, begun, answer(&inner, request, &mut lines)).await;
+    let outcome = outcome.and_then(admit_response);
     let failure = outcome.as_ref().err().map(S3Error::code);
     let mut response = match outcome {
         Ok(response) => response,

@@ -141,6 +141,8 @@ pub(super) struct Exchange {
     state: Arc<Mutex<State>>,
     clock: Arc<dyn Clock>,
     asked_to_close: Arc<Notify>,
+    /// Ends the idle time of an HTTP/2 connection early.
+    go_away: Arc<Notify>,
 }
 
 impl Exchange {
@@ -159,6 +161,7 @@ impl Exchange {
             state: Arc::new(Mutex::new(state)),
             clock,
             asked_to_close: Arc::default(),
+            go_away: Arc::default(),
         }
     }
 
@@ -277,16 +280,28 @@ impl Exchange {
 
     /// Completes when the connection has been asked to close and is still idle. The caller polls the connection first, so a
     /// request that has just arrived is served.
+    ///
+    /// HTTP/2 first gets a GOAWAY frame, which tells the client which requests it can repeat. The connection ends when the
+    /// client responds, or else when it is asked again.
     pub(super) async fn displaced(&self) {
+        let mut is_warned = false;
         loop {
             self.asked_to_close.notified().await;
-            if self.closable_since(self.clock.monotonic()).is_some() {
+            let now = self.clock.monotonic();
+            let Some(since) = self.closable_since(now) else {
+                continue;
+            };
+            let mut state = self.state();
+            if is_warned || !matches!(state.protocol, Protocol::Http2) {
                 return;
             }
+            is_warned = true;
+            state.closable_after = now.saturating_sub(since) + tuning::GOAWAY_ROUND_TRIP;
+            self.go_away.notify_one();
         }
     }
 
-    /// Completes when the connection has had no request for the idle timeout, or slightly later.
+    /// Completes when the connection has had no request for the idle timeout, or slightly later, or has to make room.
     pub(super) async fn idle(&self) {
         let patience = Duration::from_secs(limits::IDLE_TIMEOUT_SECS);
         loop {
@@ -301,7 +316,10 @@ impl Exchange {
             if left.is_zero() {
                 return;
             }
-            self.clock.sleep(left).await;
+            tokio::select! {
+                () = self.clock.sleep(left) => {}
+                () = self.go_away.notified() => return,
+            }
         }
     }
 }

@@ -149,10 +149,12 @@ impl Handler {
             return app::refuse(&self.gateway.inner, &request, &S3Error::new(Code::SlowDown));
         }
         // The response to a write must arrive, because the write has happened.
-        let is_refusable = request.method() == Method::GET && !is_health_check;
+        if request.method() == Method::GET && !is_health_check {
+            memory.allow_refusal();
+        }
         let client = self.client(request.headers());
         request.extensions_mut().insert(client);
-        let response = match &self.console {
+        match &self.console {
             None => memory.follow(self.gateway.respond(request)).await,
             // Boxed, so that other requests reserve no memory for it.
             Some(console) => {
@@ -161,16 +163,7 @@ impl Handler {
                     .follow(Box::pin(self.gateway.answer_console(console, request)))
                     .await
             }
-        };
-        let length = usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX);
-        if is_refusable && memory.lacks_memory(length) {
-            return app::refuse(
-                &self.gateway.inner,
-                &Request::new(()),
-                &S3Error::new(Code::SlowDown),
-            );
         }
-        response
     }
 
     /// Returns the client of a request with these headers. Only a trusted proxy can name another one than

@@ -169,6 +169,7 @@ pub async fn answer(gateway: &Arc<AdminState>, request: Request<Body>) -> MinioA
     let id = id.map_or_else(String::new, RequestId::short);
     let path = request.uri().path().to_owned();
     let (name, outcome) = respond(gateway, request, &path).await;
+    let outcome = outcome.and_then(cairn_requests::admit_response);
     let response = outcome.unwrap_or_else(|refused| {
         trail::failure(refused.code, &refused.message);
         log_refusal(&id, name, refused.status, refused.code, &refused.message);

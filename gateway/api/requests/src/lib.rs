@@ -19,9 +19,10 @@ mod refusal;
 mod response_body;
 
 pub use authentication::Authenticator;
+pub use cairn_data::response_memory::without_share;
 pub use cairn_identity::trail;
 pub use caller::{CONTENT_SHA256, Caller, bearer};
 pub use client::Client;
 pub use conditions::HttpConditions;
 pub use refusal::log_refusal;
-pub use response_body::ResponseBody;
+pub use response_body::{ResponseBody, admit_response};

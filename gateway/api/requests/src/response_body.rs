@@ -6,10 +6,23 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use cairn_data::read_body::{Aborted, ReadBody};
+use cairn_data::response_memory;
 use cairn_identity::RateLimits;
+use cairn_s3::S3Error;
 use cairn_world::Clock;
 use futures_util::Stream;
+use http::Response;
 use http_body::{Body, Frame, SizeHint};
+
+/// Accounts for the memory of a finished response. Each API calls this before it logs and counts the request.
+///
+/// # Errors
+/// `SlowDown`, see [`response_memory::admit`].
+pub fn admit_response<B: Body, E: From<S3Error>>(response: Response<B>) -> Result<Response<B>, E> {
+    let length = usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX);
+    response_memory::admit(length).map_err(S3Error::from)?;
+    Ok(response)
+}
 
 /// Sends a [`ReadBody`], not faster than the rate limits of the client allow. If the object cannot be read to its end,
 /// the body ends with an error, on which hyper closes the connection.
@@ -31,7 +44,7 @@ type Pause = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 impl ResponseBody {
     fn new(read: ReadBody, limits: &RateLimits, clock: &Arc<dyn Clock>) -> Self {
-        cairn_data::response_memory::note_download();
+        response_memory::note_download();
         let pace = (!limits.is_empty()).then(|| Pace {
             limits: limits.clone(),
             clock: Arc::clone(clock),

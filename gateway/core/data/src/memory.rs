@@ -132,6 +132,12 @@ pub(crate) struct StepMemory {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
+/// Returns how much of a resource one account may hold, if the other accounts have `left` this much.
+#[must_use]
+pub fn account_share(left: usize) -> usize {
+    left - left / 8
+}
+
 /// A part of a [`SharedPool`].
 #[derive(Debug)]
 struct Share {

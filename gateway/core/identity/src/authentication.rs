@@ -64,6 +64,7 @@ impl Identities {
     /// `SlowDown` if the account or the access key has sent too many requests.
     pub fn admit(&self, user: &Arc<User>) -> Result<(), S3Error> {
         note_caller(user);
+        cairn_data::response_memory::note_account(user.domain);
         if user.limits.is_empty() {
             Ok(())
         } else {

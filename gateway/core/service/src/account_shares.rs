@@ -7,15 +7,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use cairn_data::memory::RequestMemory;
+use cairn_data::memory::{RequestMemory, account_share};
 use cairn_model::{DomainId, limits};
 use cairn_objects::{Code, S3Error};
 use cairn_world::lock;
 
 use crate::Service;
-
-/// An account leaves one part in this many to the other accounts.
-const KEPT: usize = 8;
 
 /// The resources that all requests share.
 #[derive(Debug)]
@@ -105,9 +102,7 @@ impl Shared {
         let mut held = self.held();
         let mine = held.get(&account).copied().unwrap_or(0);
         let others = held.values().sum::<usize>() - mine;
-        let left = self.all.saturating_sub(others);
-        let most = left - left / KEPT;
-        if mine.saturating_add(more) > most {
+        if mine.saturating_add(more) > account_share(self.all.saturating_sub(others)) {
             return Err(S3Error::new(Code::SlowDown));
         }
         held.insert(account, mine + more);

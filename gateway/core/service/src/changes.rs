@@ -240,6 +240,7 @@ impl Service {
                     continue;
                 }
             }
+            response_memory::release();
             tokio::select! {
                 () = news => {}
                 () = self.watch_changes() => {}

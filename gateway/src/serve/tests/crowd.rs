@@ -4,7 +4,7 @@ use super::multiplexed::{begin, client, finish};
 use super::*;
 
 /// Starts a port with these limits.
-async fn port(connections: usize, streams: usize) -> Served {
+pub(super) async fn port(connections: usize, streams: usize) -> Served {
     port_with_memory(connections, streams, usize::MAX).await
 }
 
@@ -134,6 +134,44 @@ async fn a_long_listing_waits_for_the_memory_of_a_slow_reader_and_a_short_one_do
     assert!(long.try_read(&mut [0]).is_err(), "the memory is taken");
     drop(stalled);
     assert_eq!(until(&mut long, end).await.matches("<Key>").count(), 100);
+}
+
+#[tokio::test]
+async fn unread_responses_get_only_their_own_account_refused_and_the_refusal_is_counted() {
+    let served = port_with_memory(8, 8, 128 << 10).await;
+    let site = &served.site;
+    let rule = |number| {
+        format!(
+            "<Rule><ID>{number:0250}</ID><Status>Enabled</Status><Filter><Prefix>{number}/</Prefix></Filter>\
+             <Expiration><Days>1</Days></Expiration></Rule>"
+        )
+    };
+    let rules: String = (0..300).map(rule).collect();
+    let rules = format!("<LifecycleConfiguration>{rules}</LifecycleConfiguration>");
+    let put = site.call(Method::PUT, "/bucket?lifecycle", rules).await;
+    assert_eq!(put.status, 200, "{}", put.text());
+    let keys = (0..30).map(|number| format!("/other/{number}"));
+    for target in std::iter::once("/other".to_owned()).chain(keys) {
+        let put = site.call_as("bob", Method::PUT, &target, &[], "").await;
+        assert_eq!(put.status, 200);
+    }
+    let (mut slow, _connection) = client(&served, 1).await;
+    let request = served.over_h2(&Method::GET, "/bucket?lifecycle", b"");
+    let stalled = begin(&mut slow, request, true).await.0.await.unwrap();
+    assert_eq!(stalled.status(), 200);
+
+    let mut stream = send_head(&served, &Method::GET, "/bucket?lifecycle", b"").await;
+    assert!(until(&mut stream, "</Error>").await.contains("SlowDown"));
+    let listing = site.signer("bob").sign(&Method::GET, "/other", &[], b"");
+    let head = wire_head(&listing, "");
+    stream.write_all(head.as_bytes()).await.unwrap();
+    let listed = until(&mut stream, "</ListBucketResult>").await;
+    assert_eq!(listed.matches("<Key>").count(), 30);
+    let metrics = get(&mut stream, "/metrics", "cairn_sent_bytes_total").await;
+    for status in [200, 503] {
+        let counted = format!("\"GetBucketLifecycleConfiguration\",status=\"{status}\"}} 1\n");
+        assert!(metrics.contains(&counted), "{metrics}");
+    }
 }
 
 #[tokio::test]

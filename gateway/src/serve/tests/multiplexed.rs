@@ -366,6 +366,34 @@ fn reason(received: &Heard) -> u32 {
 }
 
 #[tokio::test]
+async fn an_idle_connection_gets_a_goaway_before_it_makes_room() {
+    const PING: u8 = 6;
+    const ACK: u8 = 1;
+    for responds in [true, false] {
+        let served = crowd::port(1, 1).await;
+        let mut idle = Raw::new(&served).await;
+        let request = frame(HEADERS, END_STREAM | END_HEADERS, 1, &live(&[]));
+        idle.send(&request).await;
+        idle.hear(&[DATA]).await.unwrap();
+        settle().await;
+        served.site.clock.advance(tuning::CLOSABLE_AFTER);
+        let mut new = served.connect().await;
+        assert_eq!(reason(&idle.hear(&[GOAWAY]).await.unwrap()), 0);
+        let ping = idle.hear(&[PING]).await.unwrap();
+        if responds {
+            idle.send(&frame(PING, ACK, 0, &ping.payload)).await;
+            let last = idle.hear(&[GOAWAY]).await.unwrap();
+            assert_eq!(last.payload[..4], 1_u32.to_be_bytes(), "the last stream");
+        } else {
+            served.site.clock.advance(tuning::GOAWAY_ROUND_TRIP);
+        }
+        assert_eq!(idle.hear(&[GOAWAY]).await, None);
+        let refusal = super::get(&mut new, "/bucket/none", "</Error>").await;
+        assert!(refusal.contains("AccessDenied"), "{refusal}");
+    }
+}
+
+#[tokio::test]
 async fn heads_that_http_2_forbids_are_reset() {
     let served = served(1, 0).await;
     let good = live(&[]);

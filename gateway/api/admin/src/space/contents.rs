@@ -224,7 +224,7 @@ impl ContentSurvey {
         {
             return found.clone();
         }
-        let found = state.step(service).await;
+        let found = cairn_requests::without_share(state.step(service)).await;
         let now = service.clock.monotonic();
         let pause = PAUSE_MIN.max(now.saturating_sub(began) * PAUSE_FACTOR);
         state.last = Some((found.clone(), now + pause));
