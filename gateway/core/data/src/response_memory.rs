@@ -385,7 +385,7 @@ mod tests {
         let (first, second) = (ResponseShare::new(&pool), ResponseShare::new(&pool));
         let rest = first.send(vec![0; 2 * MIB].into()).split_off(MIB);
         drop(first);
-        let mut waiting = pin!(second.follow(reserve(MIB)));
+        let mut waiting = Box::pin(second.follow(reserve(MIB)));
         assert!(waiting.as_mut().now_or_never().is_none());
         drop(rest);
         assert_eq!(waiting.await, Ok(()));
