@@ -4,12 +4,11 @@ export const utf8 = (text: string): Bytes => new TextEncoder().encode(text);
 
 export const text = (bytes: Bytes): string => new TextDecoder().decode(bytes);
 
-export const hex = (bytes: Bytes): string => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+export const hex = (bytes: Bytes): string => bytes.toHex();
 
-export const fromBase64 = (encoded: string): Bytes => Uint8Array.from(atob(encoded), (letter) => letter.charCodeAt(0));
+export const fromBase64 = (encoded: string): Bytes => Uint8Array.fromBase64(encoded);
 
-export const toBase64 = (bytes: Uint8Array): string =>
-  btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+export const toBase64 = (bytes: Uint8Array): string => bytes.toBase64();
 
 export function concat(parts: Bytes[]): Bytes {
   if (parts.length === 1 && parts[0]) return parts[0];

@@ -35,7 +35,7 @@ export class Changes implements AsyncIterable<Change> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Change> {
     // Only the page at the end of the log has no change.
-    for (let hasChanges = true; this.follow || hasChanges; ) {
+    for (let hasChanges = true; this.follow || hasChanges;) {
       hasChanges = false;
       const query = { bucket: this.bucket, after: this.position, wait: this.follow ? 20 : 0 };
       const answer = (await this.store.send("GET", "/v1/changes", { query })).success();

@@ -26,7 +26,7 @@ function firstLength(ahead: Bytes): number {
 export async function* chunks(content: Blob | Source): AsyncGenerator<{ offset: number; bytes: Bytes }> {
   const source = sourceOf(content);
   let ahead: Bytes = new Uint8Array();
-  for (let offset = 0; offset < source.size; ) {
+  for (let offset = 0; offset < source.size;) {
     if (ahead.length < Math.min(CHUNK_MAX, source.size - offset)) {
       ahead = await source.read(offset, Math.min(4 * CHUNK_MAX, source.size - offset));
     }

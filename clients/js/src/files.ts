@@ -23,7 +23,7 @@ async function readAt(file: FileHandle, offset: number, length: number): Promise
 }
 
 async function writeAt(file: FileHandle, offset: number, bytes: Bytes): Promise<void> {
-  for (let done = 0; done < bytes.length; ) {
+  for (let done = 0; done < bytes.length;) {
     done += (await file.write(bytes, done, bytes.length - done, offset + done)).bytesWritten;
   }
 }

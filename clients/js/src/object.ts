@@ -167,7 +167,7 @@ export class StoredObject {
     // The chunk API does not answer pages of other origins.
     if ((globalThis.location?.origin ?? this.store.origin) !== this.store.origin)
       return { ...whole, isOfOtherOrigin: true };
-    for (let offset: number | null = 0; offset !== null; ) {
+    for (let offset: number | null = 0; offset !== null;) {
       const query: Values = { versionId: this.versionId, offset };
       const answer = await this.store.send("GET", `/cas/objects${this.path}`, { query, headers: this.asBase() });
       if (PASSING.includes(answer.status)) throw answer.failure();
