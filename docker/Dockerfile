@@ -14,7 +14,7 @@
 #                         layout ───┘
 
 # The compiler, in the version of rust-toolchain.toml.
-ARG RUST=rust:1.95-slim-bookworm
+ARG RUST=rust:1.100-slim-bookworm
 # The base image. Its glibc must not be older than that of the compiler. It does not need a shell.
 ARG BASE=tools
 # The stage that has the binary: `build`, `prebuilt` or `released`.

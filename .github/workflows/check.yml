@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 180
     # The tests install Debian packages, mount file systems and create network namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4

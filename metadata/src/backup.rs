@@ -43,7 +43,7 @@ impl RowBackup {
             self.last = match self.view.take() {
                 Some(view) => {
                     let piece = self.stream.next_piece(view.as_ref())?;
-                    self.view = Some(view).filter(|_| !self.stream.has_ended());
+                    self.view = (!self.stream.has_ended()).then_some(view);
                     piece
                 }
                 None if self.stream.has_ended() => Bytes::new(),

@@ -9,11 +9,6 @@
 //! The time is simulated, and only the disks need any. So the results do not depend on the machine or its load.
 //! `docs/deployment/benchmarks.md` says what the model leaves out.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "this is a benchmark, and an unexpected error must end it"
-)]
-
 mod cases;
 mod clients;
 mod clock;
@@ -57,7 +52,6 @@ fn main() -> ExitCode {
 }
 
 /// Prints one line.
-#[expect(clippy::print_stdout, reason = "the program prints its results")]
 fn say(line: impl std::fmt::Display) {
     println!("{line}");
 }

@@ -13,11 +13,6 @@
 //! All code is that of the product. Only the clock, the random numbers, the disk and the store engine are
 //! simulated.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "this is a test, and an unexpected error must end it"
-)]
-
 mod clock;
 mod completed_again;
 mod crash;

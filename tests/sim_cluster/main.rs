@@ -31,11 +31,6 @@
 //! All code above QUIC is that of the product. Each seed needs a new process, because `seeded` replaces the
 //! random numbers of the operating system. The last line of the output is the result in JSON.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "this is a test, and an unexpected error must end it"
-)]
-
 mod beside;
 mod clients;
 mod clock;

@@ -124,8 +124,6 @@ fn address(text: &str) -> Result<ConsoleAddress, String> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
     use super::*;
     use crate::args::{Args, Command};
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use cairn_rpc::quic::{Role, Roles};
-use clap::Parser as _;
 
 use super::*;
 

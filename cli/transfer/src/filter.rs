@@ -84,7 +84,7 @@ impl NameRule {
                 class
             } else {
                 Token::One {
-                    ranges: vec![letter..=letter],
+                    ranges: std::iter::once(letter..=letter).collect(),
                     is_negated: false,
                 }
             });

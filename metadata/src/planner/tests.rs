@@ -11,7 +11,6 @@ use cairn_maintenance::backup_holds::HOLDS;
 use cairn_maintenance::find_orphans::EVERY;
 use cairn_maintenance::maintenance::{AVOID_HANGING, PAGE};
 use cairn_maintenance::repair::RepairReplica as _;
-use cairn_maintenance::replica::Replica as _;
 use cairn_model::{ChunkId, DiskId, DomainId, Incarnation, NodeId, SessionId, Sha256, limits};
 use cairn_rpc::{
     DiskRoute, MetadataService as _, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,

@@ -51,7 +51,7 @@ impl Run {
         len: usize,
     ) -> Result<ContainerWriter, ArchiveError> {
         let next = |sequence: u32| sequence.checked_add(1);
-        let sequence = (self.sequence).fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let sequence = (self.sequence).try_update(Ordering::Relaxed, Ordering::Relaxed, next);
         let sequence =
             sequence.map_err(|_| ArchiveError::invalid("backup", "it has too many files"))?;
         ContainerWriter::new(&self.context, kind, self.id, sequence, len)

@@ -31,7 +31,7 @@ impl Certificate {
 
     async fn follow_files(&self, clock: &dyn Clock) -> Infallible {
         if self.is_from_pipe {
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         }
         let mut changes = Changes::since(self.first_read);
         loop {

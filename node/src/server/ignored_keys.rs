@@ -29,7 +29,7 @@ pub(super) async fn report(server: &OpenServer, metadata: &dyn MetadataService) 
             let is_settled = found.is_empty();
             faults.set(found);
             if is_settled {
-                return pending().await;
+                pending::<!>().await;
             }
         }
         server.world.clock.next_round(REFRESH_EVERY).await;

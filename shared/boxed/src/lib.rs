@@ -102,6 +102,7 @@ fn box_function(signature: &mut Signature, body: Option<&mut Block>) -> syn::Res
         let future = quote! {
             Box::pin(async move {
                 // Tells the compiler the type of the result before the body converts errors into it.
+                #[allow(unreachable_code, reason = "the result can be the never type")]
                 if let Some(output) = None::<#output> {
                     return output;
                 }

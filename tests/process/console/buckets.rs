@@ -80,7 +80,7 @@ fn check_archive(browser: &Browser) {
     browser.press("Download");
     let archive = ZipArchive::new(Cursor::new(browser.saved("photos.zip")));
     let archive = archive.expect("the archive is complete");
-    let mut names: Vec<&str> = archive.file_names().collect();
+    let mut names: Vec<_> = archive.file_names().map(Result::unwrap).collect();
     names.sort_unstable();
     assert_eq!(names, ["2024/a.jpg", "notes.txt"]);
     check_accessible(browser);

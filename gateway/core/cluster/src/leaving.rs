@@ -110,7 +110,7 @@ impl ClusterControl<'_> {
     #[boxed]
     pub async fn lose_node(&self, node: u64, lose: LoseNode) -> Result<Cluster, ClusterError> {
         let cluster = self.read_cluster().await?;
-        let repair = Some(self.read_repair().await?).filter(|_| !lose.force);
+        let repair = (!lose.force).then_some(self.read_repair().await?);
         let status = self.read_status().await?;
         check_loss(node, &cluster, &status, repair.as_ref())?;
         if self

@@ -135,7 +135,7 @@ impl Breakdown {
     #[cold]
     fn fill<'a>(&self, slot: &'a OnceLock<Box<NamedCount>>, name: &str) -> Option<&'a NamedCount> {
         self.free_names
-            .fetch_update(Relaxed, Relaxed, |free| free.checked_sub(1))
+            .try_update(Relaxed, Relaxed, |free| free.checked_sub(1))
             .ok()?;
         let count = NamedCount {
             name: name.to_owned(),

@@ -70,7 +70,7 @@ fn judged(
     let attributes = found.row.attributes.as_ref();
     let tags = attributes.map_or(&[][..], |attributes| &attributes.tags);
     let has_tags = item.tags.iter().all(|tag| tags.contains(tag));
-    Ok(Some(found).filter(|_| is_in_state && has_tags))
+    Ok((is_in_state && has_tags).then_some(found))
 }
 
 /// Whether a version is a delete marker that hides the object.

@@ -108,7 +108,7 @@ fn store(
     let key = key(bucket, setting.kind)?;
     let mut row = BucketSettingRow {
         document: setting.document,
-        stamp: stamps::stored(Some(position).filter(|_| context.has_stamps())),
+        stamp: stamps::stored(context.has_stamps().then_some(position)),
         imports: Vec::new(),
     };
     if key == BucketSettingKey::of_import(bucket)
@@ -138,7 +138,7 @@ pub(crate) fn revise(
     origin: Option<&Origin>,
 ) -> Result<Reply, Stop> {
     let position = txn.next_version();
-    let stamp = stamps::stored(Some(position).filter(|_| context.has_stamps()));
+    let stamp = stamps::stored(context.has_stamps().then_some(position));
     match part {
         BucketPart::None => {}
         BucketPart::Versioning => bucket.versioning_stamp = stamp,

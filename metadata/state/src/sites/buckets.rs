@@ -174,7 +174,7 @@ pub(crate) fn note_creation(
     let mut shared = Shared::create(timed(position), earlier.as_ref(), &exchange.progress);
     shared.set(timed(position), CREATION, creation(bucket));
     versioning::begin(&mut shared, timed(position), bucket);
-    bucket.lock_stamp = stamps::stored(Some(position).filter(|_| bucket.object_lock));
+    bucket.lock_stamp = stamps::stored(bucket.object_lock.then_some(position));
     put(txn, &key, &shared, true, position)
 }
 

@@ -17,15 +17,6 @@
 //! `sound` explores the unchanged product. `mutants` disables one rule of the design at a time and expects
 //! the error that the rule prevents. `docs/internals/simulation-model.md` describes the limits.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "the statistics of a search are visible with --nocapture"
-)]
-#![expect(
-    clippy::unwrap_used,
-    reason = "this is a test, and an unexpected error must end it"
-)]
-
 mod bounds;
 mod facts;
 mod mutants;

@@ -15,7 +15,7 @@ fn asked(pick: u8, value: Value, about: State) -> Operation {
         },
         4 => Operation::SwapAmong {
             expected: some_of(pick, about),
-            to: Some(value).filter(|_| pick < 128),
+            to: (pick < 128).then_some(value),
         },
         _ => Operation::Read,
     }

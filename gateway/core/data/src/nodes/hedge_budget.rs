@@ -18,7 +18,7 @@ impl HedgeBudget {
     pub(crate) fn earn(&self) {
         let _ = self
             .owed
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |owed| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |owed| {
                 owed.checked_sub(1)
             });
     }
@@ -30,7 +30,7 @@ impl HedgeBudget {
             (owed <= HEDGE_BURST * READS_PER_HEDGE).then_some(owed)
         };
         self.owed
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, more)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, more)
             .is_ok()
     }
 }

@@ -38,7 +38,7 @@ fn part(algorithm: Algorithm, body: &[u8]) -> (Checksum, u64) {
 #[test]
 fn the_suites_multipart_vectors_hold() {
     // The full-object CRC32 of three parts of 5 MiB, filled with A, B and C.
-    let bodies = [b'A', b'B', b'C'].map(|byte| vec![byte; 5 << 20]);
+    let bodies = b"ABC".map(|byte| vec![byte; 5 << 20]);
     let parts: Vec<_> = bodies
         .iter()
         .map(|body| part(Algorithm::Crc32, body))

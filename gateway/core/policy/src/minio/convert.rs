@@ -160,7 +160,7 @@ fn add_versions(statement: &mut Value) {
         let Some(mut all) = texts(actions) else {
             continue;
         };
-        let listed = Some(OF_LISTED_VERSIONS).filter(|_| is_allowed);
+        let listed = is_allowed.then_some(OF_LISTED_VERSIONS);
         let is_in = |action: &str| all.iter().any(|pattern| is_like(pattern, action));
         let added = OF_VERSIONS.into_iter().chain(listed);
         let added = added.filter(|(action, other)| is_in(action) && !is_in(other));

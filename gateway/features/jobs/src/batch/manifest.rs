@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use self::lines::{CsvLine, LineReader};
 
 /// The characters that separate columns. The first one is the usual one.
-const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
+const SEPARATORS: [u8; 3] = *b",;\t";
 /// Characters that an encoded key can have, besides letters and digits.
 const IN_ENCODED_KEYS: &str = "-._~/%+*!'()";
 

@@ -122,7 +122,7 @@ impl DueVersion {
     ) -> Result<(), S3Error> {
         let (service, path) = (work.service, &work.service.path);
         let session = service.enter().await?;
-        let version = Some(self.version.clone()).filter(|_| self.is_versioned);
+        let version = self.is_versioned.then(|| self.version.clone());
         let query = wire::FindVersion {
             bucket: self.bucket_name.clone(),
             key: self.key.clone(),

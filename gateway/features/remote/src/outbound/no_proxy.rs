@@ -44,7 +44,9 @@ impl ProxyExceptions {
                 .trim_matches(['[', ']'])
         });
         let matcher = Matcher::builder().all("http://proxy.invalid");
-        let matcher = matcher.no(names.collect::<Vec<_>>().join(",")).build();
+        let matcher = matcher
+            .no(names.collect::<Vec<_>>().join(","))
+            .build_lossy();
         matcher.intercept(server).is_none()
     }
 }

@@ -68,7 +68,7 @@ impl OutboundProxy {
         if !text.eq_ignore_ascii_case("env") {
             check_url(text)?;
             return Ok(Self {
-                proxies: Arc::new(Matcher::builder().all(text).build()),
+                proxies: Arc::new(Matcher::builder().all(text).build_lossy()),
                 exceptions: ProxyExceptions::default(),
                 mode: ProxyMode::Address,
             });
@@ -88,7 +88,7 @@ impl OutboundProxy {
             .http(url("http_proxy", "HTTP_PROXY")?)
             .https(url("https_proxy", "HTTPS_PROXY")?);
         Ok(Self {
-            proxies: Arc::new(proxies.build()),
+            proxies: Arc::new(proxies.build_lossy()),
             exceptions: ProxyExceptions::parse(&exceptions),
             mode: ProxyMode::Address,
         })

@@ -37,7 +37,7 @@ fn unpack(got: &Got) -> Vec<(String, String)> {
         let mut file = archive.by_index(at).unwrap();
         let mut content = String::new();
         file.read_to_string(&mut content).unwrap();
-        (file.name().to_owned(), content)
+        (file.name().unwrap().into_owned(), content)
     };
     (0..count).map(read).collect()
 }

@@ -178,10 +178,7 @@ fn change(state: &mut State, document: &str, removed: &[&str]) -> Reply {
             name: "bob".into(),
             document: Bytes::copy_from_slice(document.as_bytes()),
         }],
-        keys: Some(key)
-            .filter(|_| removed.is_empty())
-            .into_iter()
-            .collect(),
+        keys: removed.is_empty().then_some(key).into_iter().collect(),
         removed_keys: removed.iter().map(|key| (*key).to_owned()).collect(),
         origin: None,
     }))

@@ -1,10 +1,5 @@
 //! Random histories of several keys. After each request, all queries are compared with the model.
 
-#![expect(
-    clippy::indexing_slicing,
-    reason = "this is a test, and an unexpected error must end it"
-)]
-
 use bytes::Bytes;
 use cairn_explorer::versions::listing::{After, Listing};
 use cairn_explorer::versions::order::{Told, are_logged, told};
