@@ -354,7 +354,8 @@ impl RequestSigner<'_> {
             .into_parts();
         let mut request = http::Request::builder().method(method).uri(&uri);
         for (name, value) in headers.into_iter().chain(instructions.headers()) {
-            request = request.header(name, value);
+            // A text value would be refused unless it is ASCII.
+            request = request.header(name, value.as_bytes());
         }
         request.body(()).map_err(|error| fail(&error))
     }

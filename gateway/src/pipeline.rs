@@ -78,7 +78,7 @@ pub(crate) async fn respond(
             let mut response = error::respond(&refused, asked.method(), &context).map(Body::from);
             // SDKs read the region from this header, even if their request was not signed.
             if *asked.method() == Method::HEAD
-                && let Ok(region) = HeaderValue::from_str(&region(&inner, &asked))
+                && let Ok(region) = HeaderValue::from_bytes(region(&inner, &asked).as_bytes())
             {
                 let headers = response.headers_mut();
                 headers.entry(BUCKET_REGION).or_insert(region);

@@ -212,7 +212,7 @@ fn is_own_segment(segment: &str) -> bool {
 fn redirect(to: &str) -> Response<Body> {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SEE_OTHER;
-    if let Ok(to) = HeaderValue::try_from(to) {
+    if let Ok(to) = HeaderValue::from_bytes(to.as_bytes()) {
         response.headers_mut().insert(LOCATION, to);
     }
     response

@@ -89,7 +89,7 @@ impl CounterpartRequest {
         for (name, value) in self.headers {
             let refused =
                 || refusal::invalid(&format!("The value for {name} has control characters."));
-            let value = HeaderValue::try_from(value).map_err(|_| refused())?;
+            let value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| refused())?;
             headers.insert(HeaderName::from_static(name), value);
         }
         if self.method == Method::POST {

@@ -97,7 +97,7 @@ pub fn add_headers(headers: &mut HeaderMap, request: &CorsRequest, rules: &Cors)
         return false;
     };
     for (name, value) in rule.response_headers(request) {
-        if let Ok(value) = HeaderValue::try_from(value) {
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             headers.insert(HeaderName::from_static(name), value);
         }
     }

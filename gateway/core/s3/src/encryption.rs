@@ -219,7 +219,7 @@ pub fn described<B>(mut response: Response<B>, shown: Option<&ShownEncryption>) 
 
 pub(crate) fn write(shown: &ShownEncryption, headers: &mut HeaderMap) {
     let mut set = |name, value: &str| {
-        if let Ok(value) = HeaderValue::from_str(value) {
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             headers.insert(HeaderName::from_static(name), value);
         }
     };

@@ -39,7 +39,7 @@ pub fn respond(error: &S3Error, method: &Method, context: &Context<'_>) -> Respo
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
     }
     for (name, value) in error.headers() {
-        if let Ok(value) = HeaderValue::try_from(value) {
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             headers.append(HeaderName::from_static(name), value);
         }
     }

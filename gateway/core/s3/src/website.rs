@@ -163,7 +163,7 @@ pub fn page(
         headers.insert(CONTENT_TYPE, html);
     }
     for (name, value) in error.headers() {
-        if let Ok(value) = HeaderValue::try_from(value) {
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             headers.append(HeaderName::from_static(name), value);
         }
     }
@@ -177,7 +177,7 @@ pub fn name_error(error: &S3Error, headers: &mut HeaderMap) {
         ("x-amz-error-code", error.code().as_str()),
         ("x-amz-error-message", error.message()),
     ] {
-        if let Ok(value) = HeaderValue::try_from(text) {
+        if let Ok(value) = HeaderValue::from_bytes(text.as_bytes()) {
             headers.insert(HeaderName::from_static(name), value);
         }
     }

@@ -114,7 +114,7 @@ pub(crate) struct RemoteBucket<'a> {
 
 /// Adds a header, unless no header can have this value.
 pub(crate) fn set(headers: &mut HeaderMap, name: &'static str, value: &str) {
-    if let Ok(value) = HeaderValue::try_from(value) {
+    if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
         headers.insert(name, value);
     }
 }

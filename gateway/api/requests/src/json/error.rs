@@ -147,7 +147,7 @@ impl From<S3Error> for JsonError {
         if is_rate_limit {
             let headers = error.headers().filter_map(|(name, value)| {
                 let name = HeaderName::from_static(name);
-                Some((name, HeaderValue::from_str(value).ok()?))
+                Some((name, HeaderValue::from_bytes(value.as_bytes()).ok()?))
             });
             refused.headers = headers.collect();
         }

@@ -159,7 +159,7 @@ impl Credentials {
 }
 
 fn value(text: &str) -> Result<HeaderValue, S3Error> {
-    HeaderValue::from_str(text)
+    HeaderValue::from_bytes(text.as_bytes())
         .map_err(|_| S3Error::because(Code::InvalidRequest, "The text cannot be in a header."))
 }
 

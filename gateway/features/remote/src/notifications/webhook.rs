@@ -84,7 +84,7 @@ fn authorization(credentials: &str) -> Result<HeaderValue, String> {
     } else {
         format!("Bearer {credentials}")
     };
-    let value = HeaderValue::try_from(value);
+    let value = HeaderValue::from_bytes(value.as_bytes());
     let mut value = value.map_err(|_| "its credentials have characters that no header can have")?;
     value.set_sensitive(true);
     Ok(value)

@@ -284,7 +284,8 @@ impl Store {
         let mut headers = HeaderMap::new();
         for (name, value) in checksums.into_iter().chain(ask.headers) {
             let name = HeaderName::try_from(*name).map_err(|error| error.to_string())?;
-            let value = HeaderValue::try_from(*value).map_err(|error| error.to_string())?;
+            let value =
+                HeaderValue::from_bytes(value.as_bytes()).map_err(|error| error.to_string())?;
             headers.insert(name, value);
         }
         let target = client::target(&self.base, ask.bucket, ask.key, ask.query);
