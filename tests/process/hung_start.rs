@@ -73,3 +73,29 @@ fn a_disk_that_freezes_before_the_metadata_opens_is_left_out() {
     objects.write(&server.client, &LENGTHS);
     objects.must_be_there(&server.client, HANG_LIMIT, "without the frozen disk");
 }
+
+#[test]
+#[ignore = "long: waits 21 s for the disk"]
+fn a_disk_that_freezes_while_its_index_opens_is_left_out() {
+    let site = Site::new(6);
+    let Some(disk) = LoopDisk::mount(&site.directories[5]) else {
+        return skip::machine("cannot mount an ext4 image");
+    };
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &[100, 200_000]);
+    server.stop();
+
+    // Reads of a frozen file system go on, so a pipe makes this read hang.
+    let pipe = disk.0.join("index/checkpoint");
+    std::fs::remove_file(&pipe).unwrap();
+    must_run(Command::new("mkfifo").arg(&pipe));
+    let mut server = site.launch();
+    let _holds_the_index = File::options().write(true).open(&pipe).unwrap();
+    let _frozen = Frozen(&disk);
+    must_run(Command::new("fsfreeze").arg("--freeze").arg(&disk.0));
+
+    server.wait_ready();
+    site.wait_for_output("going on without this directory");
+    objects.must_be_there(&server.client, HANG_LIMIT, "without the frozen disk");
+}

@@ -192,13 +192,18 @@ impl ShardDirs {
                     pending.remove(&position);
                     errors.extend(outcome.err().map(|error| (position, error)));
                 }
-                Err(RecvTimeoutError::Timeout) => node.review(),
+                Err(RecvTimeoutError::Timeout) => {
+                    node.review();
+                    // The node does not see the calls of an index, which can hang too.
+                    dir_probe::recheck(&self.directories.paths);
+                }
                 Err(RecvTimeoutError::Disconnected) => break,
             }
             let may_go_on = !node.disk_ids().is_empty();
             pending.retain(|position| {
-                let is_hung = node.is_hung_while_opening(*position);
                 let dir = self.all.get(*position);
+                let is_hung = node.is_hung_while_opening(*position)
+                    || dir.is_some_and(|dir| dir_probe::is_hung(dir));
                 if is_hung && may_go_on {
                     tracing::error!(?dir, error = HUNG, "going on without this directory");
                 } else if is_hung && told.insert(*position) {

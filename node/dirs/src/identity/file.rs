@@ -6,13 +6,12 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use cairn_host::{Fatal, files};
+use cairn_host::{Fatal, dir_probe, files};
 use cairn_metadata::journal;
 use cairn_metadata::raft::RaftSettings;
 use cairn_model::{DiskId, NodeId, format_version};
 use cairn_storage_node::VolumeIdentity;
 use cairn_store::access::is_damage;
-use cairn_world::real::RealDisk;
 use serde::{Deserialize, Serialize};
 
 use super::FILE;
@@ -134,8 +133,8 @@ pub(super) fn read(dir: &Path) -> Result<Option<Identity>, Fatal> {
 
 /// The identity that the journal in a directory records.
 pub fn of_journal(dir: &Path) -> Option<Identity> {
-    let disk = RealDisk::open(dir.join(METADATA)).ok()?;
-    let (cluster, node) = journal::owner(&disk, &RaftSettings::new([0; 16], 0).journal)?;
+    let disk = dir_probe::open_disk(&dir.join(METADATA)).ok()?;
+    let (cluster, node) = journal::owner(disk.as_ref(), &RaftSettings::new([0; 16], 0).journal)?;
     Some(Identity {
         cluster,
         node: NodeId(node),
