@@ -67,6 +67,8 @@ pub(crate) const IDLE_SEARCH_EVERY: Duration = Duration::from_millis(50);
 pub(crate) const CLOSABLE_AFTER: Duration = Duration::from_millis(250);
 /// The same before the first request. Clients do not repeat a request that fails on a new connection.
 pub(crate) const UNUSED_CLOSABLE_AFTER: Duration = Duration::from_secs(3);
+/// What is left of that time for a connection that has waited long for its place.
+pub(crate) const QUEUED_CLOSABLE_AFTER: Duration = Duration::from_millis(500);
 /// The time that an HTTP/2 client has to respond to a GOAWAY frame if a new connection needs its place.
 pub(crate) const GOAWAY_ROUND_TRIP: Duration = Duration::from_millis(500);
 

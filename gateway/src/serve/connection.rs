@@ -109,6 +109,8 @@ struct State {
     wakes_itself_until: Duration,
     /// The idle time after which the connection can be closed for a new one.
     closable_after: Duration,
+    /// Whether the head of a request has ever been complete.
+    is_used: bool,
     /// Whether closing the socket could lose the end of a response.
     is_delivering: bool,
 }
@@ -155,6 +157,7 @@ impl Exchange {
             reader: None,
             wakes_itself_until: Duration::ZERO,
             closable_after: tuning::UNUSED_CLOSABLE_AFTER,
+            is_used: false,
             is_delivering: false,
         };
         Self {
@@ -206,6 +209,7 @@ impl Exchange {
         state.phase = Phase::Busy;
         state.open += 1;
         state.closable_after = tuning::CLOSABLE_AFTER;
+        state.is_used = true;
         match &mut state.protocol {
             Protocol::Http1(framing) => framing.begin(),
             _ => None,
@@ -270,8 +274,14 @@ impl Exchange {
     /// Returns the start of the idle time, if the connection can be closed for a new one.
     pub(super) fn closable_since(&self, now: Duration) -> Option<Duration> {
         let state = self.state();
-        let is_idle = state.phase == Phase::Idle && !state.is_delivering;
+        let is_idle = (state.phase == Phase::Idle || !state.is_used) && !state.is_delivering;
         (is_idle && now >= state.since + state.closable_after).then_some(state.since)
+    }
+
+    /// Counts the wait for a place towards the time that the client has for its first request.
+    pub(super) fn note_wait(&self, waited: Duration) {
+        let left = tuning::UNUSED_CLOSABLE_AFTER.saturating_sub(waited);
+        self.state().closable_after = left.max(tuning::QUEUED_CLOSABLE_AFTER);
     }
 
     pub(super) fn ask_to_close(&self) {

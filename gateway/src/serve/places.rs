@@ -80,6 +80,8 @@ impl<'a> Places<'a> {
 
     /// Registers a regular connection, which can be closed while it is idle.
     pub(super) fn watch(&mut self, exchange: &Arc<Exchange>) {
+        // Otherwise, each batch of silent connections in the queue would delay the clients behind it by the full time.
+        exchange.note_wait(self.clock.monotonic().saturating_sub(self.waiting_since));
         if self.open.len() == self.open.capacity() {
             self.open.retain(|open| open.strong_count() > 0);
             self.open.reserve(self.open.len());

@@ -21,6 +21,21 @@ fn the_first_bytes_show_the_protocol() {
     assert_eq!(Spoken::of(b"\r\n"), Some(Spoken::Http1));
 }
 
+#[test]
+fn a_connection_without_a_complete_request_makes_room_sooner_after_a_wait() {
+    for (waited, patience) in [(0, 3_000), (2_000, 1_000), (9_000, 500)] {
+        for sent in ["", "GET / HT"] {
+            let (clock, exchange) = exchange();
+            exchange.note_wait(Duration::from_millis(waited));
+            exchange.pass(sent.as_bytes());
+            let after = |ms| exchange.closable_since(clock.monotonic() + Duration::from_millis(ms));
+            assert!(after(patience - 1).is_none() && after(patience).is_some());
+            exchange.begin();
+            assert_eq!(after(patience), None);
+        }
+    }
+}
+
 #[tokio::test]
 async fn peeked_bytes_are_read_again() {
     for (text, spoken) in [
