@@ -167,7 +167,7 @@ async fn unread_responses_get_only_their_own_account_refused_and_the_refusal_is_
     stream.write_all(head.as_bytes()).await.unwrap();
     let listed = until(&mut stream, "</ListBucketResult>").await;
     assert_eq!(listed.matches("<Key>").count(), 30);
-    let metrics = get(&mut stream, "/metrics", "cairn_sent_bytes_total").await;
+    let metrics = get(&mut stream, "/metrics", "# HELP cairn_sent_bytes_total").await;
     for status in [200, 503] {
         let counted = format!("\"GetBucketLifecycleConfiguration\",status=\"{status}\"}} 1\n");
         assert!(metrics.contains(&counted), "{metrics}");
