@@ -21,7 +21,6 @@ use cairn_world::{FaultKind, lock};
 use futures_util::future::{join, join_all};
 
 use super::Metadata;
-use crate::raft::Member;
 
 /// How long the answer waits for new reports. Nodes send one every two seconds.
 const REPORTS_WITHIN: Duration = Duration::from_secs(3);
@@ -54,10 +53,14 @@ impl Metadata {
         let probes = join(self.probe_others(&heard, node), self.probe_links(node));
         let (current_voters, (working, mut cut)) = join(processes, probes).await;
         // A voter that is offline counts against the quorum, and has no broken link.
-        cut.retain(|pair| pair.iter().all(|voter| current_voters.contains(&voter.id)));
+        cut.retain(|pair| pair.iter().all(|voter| current_voters.contains(voter)));
         let mut evidence = self.evidence(asked_at, current_voters);
-        let cut = cut.into_iter().map(|[from, to]| (from.id, to.address));
-        evidence.broken_links.extend(cut);
+        for [from, to] in cut {
+            // Raft's membership has no address for the founder of a cluster.
+            let row = cluster.nodes.iter().find(|row| row.node == to);
+            let address = row.map(|row| row.address.clone()).unwrap_or_default();
+            evidence.broken_links.push((from, address));
+        }
         let others = evidence.reports.iter_mut().filter(|(id, _)| **id != node);
         for status in others.flat_map(|(_, disks)| disks) {
             status.ready &= working.contains(&status.disk) || planted(Bug::StopTrustsIdleDisks);
@@ -113,7 +116,7 @@ impl Metadata {
 
     /// Tests the links between all voters but `node`, and returns the pairs that do not pass in time. The voters themselves
     /// report a broken link only after it has lasted for a while.
-    async fn probe_links(&self, node: u64) -> Vec<[Member; 2]> {
+    async fn probe_links(&self, node: u64) -> Vec<[u64; 2]> {
         let mut voters = self.host.members().voters;
         voters.retain(|voter| voter.id != node);
         let mut probes = Vec::new();
@@ -122,7 +125,7 @@ impl Metadata {
                 probes.push(async move {
                     let probe = self.host.are_linked(one, other);
                     let outcome = within(self.clock.as_ref(), PROBED_WITHIN, probe).await;
-                    (outcome != Some(true)).then(|| [one.clone(), other.clone()])
+                    (outcome != Some(true)).then_some([one.id, other.id])
                 });
             }
         }
