@@ -258,6 +258,12 @@ fn a_key_that_minio_does_not_list_fails_the_import_and_the_comparison() {
         let options = [&["--bucket", "nested"], mode].concat();
         let page = must_fail(&mut import(&server, &minio, &options));
         assert!(page.contains("were not copied: 1."), "{page}");
+        // MinIO's count says nothing about a prefix.
+        let options = [&options[..], &["--prefix", "a"]].concat();
+        let output = import(&server, &minio, &options).output().unwrap();
+        let page = [output.stdout, output.stderr].concat();
+        let page = String::from_utf8_lossy(&page);
+        assert!(page.contains("such keys were not copied"), "{page}");
     }
     server.stop();
 }

@@ -309,9 +309,10 @@ impl Bucket<'_> {
         let mut gaps = Vec::new();
         if prefix.is_empty() {
             gaps = self.settings(cursor).await?;
-            let (access, listed) = (self.access().await?, cursor.listed_keys);
-            gaps.extend(hidden_keys::check(service, self.source, access.bucket(), listed).await?);
         }
+        let listed = cursor.listed_keys.filter(|_| prefix.is_empty());
+        let access = self.access().await?;
+        gaps.extend(hidden_keys::check(service, self.source, access.bucket(), listed).await?);
         let failures = self.omissions.record(Pass::Imported, objects, gaps).await?;
         if self.is_live {
             service

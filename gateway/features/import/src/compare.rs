@@ -365,10 +365,9 @@ impl Comparison {
             job: work.name,
         };
         let mut gaps = self.settings(targets, &mut tally).await?;
-        if self.specification.prefix.is_empty() {
-            let (bucket, listed) = (self.access.bucket(), cursor.listed_keys);
-            gaps.extend(hidden_keys::check(work.service, self.source(), bucket, listed).await?);
-        }
+        let listed = (cursor.listed_keys).filter(|_| self.specification.prefix.is_empty());
+        let bucket = self.access.bucket();
+        gaps.extend(hidden_keys::check(work.service, self.source(), bucket, listed).await?);
         let objects = omissions.of_objects(Pass::Compared, &cursor.failed, failed);
         tally.failures = omissions.record(Pass::Compared, objects, gaps).await?;
         Ok(tally)

@@ -1,7 +1,7 @@
-//! Detects the keys that MinIO stores but does not list.
+//! Reports the keys that MinIO may store without listing them.
 //!
-//! No listing of MinIO has `a/b` while the object `a` exists, so no import over S3 can find that key. MinIO's scanner counts
-//! it, however. The scanner's figure lags behind writes and deletions by minutes or more.
+//! No listing of MinIO has `a/b` while the object `a` exists, so no import over S3 can find that key or exclude it. With a single
+//! drive, MinIO's scanner counts such keys, and its figure lags behind writes and deletions by minutes or more.
 
 use cairn_api::imports::{OmissionKind, OmissionState};
 use cairn_remote::s3::Ask;
@@ -15,31 +15,30 @@ use crate::omissions::SettingGap;
 use crate::record::ImportRecord;
 use crate::settings::SourceBucket;
 
-const REMEDY: &str = "MinIO does not list `a/b` while the object `a` exists. Look for xl.meta files below other objects on one of \
-    MinIO's drives, copy each such key with `mc cp`, and accept this entry. If keys were deleted lately, repeat the command after \
-    MinIO's scanner has counted again.";
+const UNKNOWN: &str = "MinIO does not list a key such as `a/b` while the object `a` exists, so such keys were not copied.";
+const REMEDY: &str = "Before you delete the source, search its drives as \"Keys below an object\" in docs/deployment/migrate.md describes, \
+    and accept this entry.";
 
-/// Compares the number of keys that a complete listing of a MinIO bucket has shown with MinIO's own count. `listed` is `None`
-/// for a job that an earlier release has begun.
+/// Returns what is known about the unlisted keys of a bucket in MinIO. `listed` is the number of keys in a listing of the whole
+/// bucket, or `None` if the job has not counted them.
 pub(crate) async fn check(
     service: &Service,
     source: SourceBucket<'_>,
     destination: &wire::Bucket,
     listed: Option<u64>,
 ) -> Result<Option<SettingGap>, S3Error> {
-    let is_served_by_minio = source.store.is_minio() && source.store.local().is_none();
-    let Some(listed) = listed.filter(|_| is_served_by_minio) else {
+    if !source.store.is_minio() || source.store.local().is_some() {
         return Ok(None);
+    }
+    let unknown = Some(gap(OmissionState::Unknown, UNKNOWN.to_owned()));
+    let Some(listed) = listed else {
+        return Ok(unknown);
     };
     let ask = Ask::get_object("minio", "admin/v3/datausageinfo", &[]);
-    let usage: Option<Value> = match source.store.admin_document(ask).await {
-        Ok(document) => serde_json::from_slice(&document).ok(),
+    let usage: Value = match source.store.admin_document(ask).await {
+        Ok(document) => serde_json::from_slice(&document).unwrap_or_default(),
         Err(error) if may_pass(&error) => return Err(error),
-        Err(_) => None,
-    };
-    let Some(usage) = usage else {
-        let reason = "MinIO does not show its count of keys without admin:DataUsageInfo, so unlisted keys were not detected.";
-        return Ok(Some(gap(OmissionState::Unknown, reason.to_owned())));
+        Err(_) => return Ok(unknown),
     };
     let pointer = format!("/bucketsUsageInfo/{}/objectsCount", source.name);
     let counted = usage.pointer(&pointer).and_then(Value::as_u64);
@@ -49,7 +48,7 @@ pub(crate) async fn check(
             record.most_listed_keys = record.most_listed_keys.max(listed);
         })
         .await?;
-        return Ok(None);
+        return Ok(unknown);
     }
     // If an earlier listing was as long, deletions that the scanner has not seen can explain the difference.
     let record = ImportRecord::read(service, destination).await?;
@@ -59,7 +58,7 @@ pub(crate) async fn check(
         OmissionState::Open
     };
     let reason = format!(
-        "Keys that MinIO counts but does not list, and that were not copied: {}.",
+        "Keys that MinIO counts but does not list, and that were not copied: {}. They were deleted lately, or lie below an object.",
         counted - listed
     );
     Ok(Some(gap(state, reason)))

@@ -19,8 +19,7 @@ use crate::history::Held;
 use crate::record::ImportRecord;
 use crate::settings::SourceBucket;
 
-const DELETED: &str =
-    "The source no longer has this object. Repeat the import with --delete to remove it.";
+const DELETED: &str = "The source no longer has this object, so Cairn may have the only copy. If it is not needed, repeat the import with --delete.";
 const OF_ANY_SOURCE: &str = "This source does not have the object, which may have been imported from another URL or bucket.";
 const LOCKED: &str =
     "The source no longer has this object, but a retention or a legal hold protects it in Cairn.";
