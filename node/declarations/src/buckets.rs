@@ -239,6 +239,11 @@ mod tests {
         let of_folder = policy.replace("media/*", "media/shared/*");
         let closed = anonymous::narrowed(&of_folder, None, "media", none);
         assert_eq!(closed.unwrap().text, None);
+        let shared = policy.replace(r#"["*"]"#, r#"["*", "arn:aws:iam::000000000001:user/bob"]"#);
+        let closed = anonymous::narrowed(&shared, None, "media", none);
+        let left = closed.unwrap().text.unwrap();
+        assert!(left.contains(r#"["arn:aws:iam::000000000001:user/bob"]"#));
+        assert!(anonymous::narrowed(&left, None, "media", none).is_none());
     }
 
     #[test]

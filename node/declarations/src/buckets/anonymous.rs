@@ -131,6 +131,10 @@ pub(super) fn narrowed(
     for (number, mut statement) in (1..).zip(list(document.get("Statement"))) {
         if wider.contains(&number) && (!declares_more || sid(&statement).starts_with(SID_PREFIX)) {
             removed.push(statement.clone());
+            statements.extend(of_named_principals(&statement).filter(|named| {
+                let alone = json!({ "Version": "2012-10-17", "Statement": [named] });
+                wider_statements(&alone.to_string(), bucket, level).is_empty()
+            }));
             let mut actions = list(statement.get("Action"));
             actions.retain(|action| action.as_str().is_some_and(|action| level.allows(action)));
             if actions.is_empty() {
@@ -145,6 +149,22 @@ pub(super) fn narrowed(
         Value::Object(document).to_string()
     });
     (!removed.is_empty()).then_some(LevelledPolicy { text, removed })
+}
+
+/// Returns a copy of a statement for the principals that it names besides `*`, if there are any.
+fn of_named_principals(statement: &Value) -> Option<Value> {
+    let mut named = statement.as_object()?.clone();
+    // The Sid stays with the original, because it must be unique.
+    named.remove("Sid");
+    let kinds = named.get_mut("Principal")?.as_object_mut()?;
+    kinds.retain(|_, names| {
+        let mut others = list(Some(names));
+        others.retain(|name| name != "*");
+        let has_others = !others.is_empty();
+        *names = others.into();
+        has_others
+    });
+    (!kinds.is_empty()).then_some(named.into())
 }
 
 /// mc removes only one resource from a statement, so the bucket and its objects each get their own statement.
