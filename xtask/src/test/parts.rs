@@ -210,6 +210,7 @@ pub(super) const PARTS: &[Part] = &[
             "models",
             &[
                 "cairn-exchange/",
+                "cairn-storage-node/lib::node::tests::index_mirror::",
                 "cairn-explorer/",
                 "cairn-policy/",
                 "cairn-sites/",
