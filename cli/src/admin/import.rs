@@ -185,7 +185,8 @@ impl Importer<'_> {
         if affected.is_empty() {
             return Ok(());
         }
-        if !self.args.yes && console::agrees("Delete them in Cairn?") != Some(true) {
+        let question = "Cairn may have their only copy. Delete them in Cairn?";
+        if !self.args.yes && console::agrees(question) != Some(true) {
             return Err(Fatal::new(
                 "--delete",
                 "nothing was changed. Confirm the deletion on a terminal, or add --yes",

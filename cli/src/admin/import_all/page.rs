@@ -11,6 +11,8 @@ const SHOWN: (usize, usize) = (30, 5);
 /// The number of buckets without differences that are shown.
 const EQUAL_SHOWN: usize = 20;
 const AFTER_IMPORT: &str = "stop writing to the other store, repeat this command with --delete, then point the applications at Cairn";
+/// It does not advise `--delete`, because the operator may have deleted objects in the source to make room for their move.
+const AFTER_COMPARISON: &str = "point the applications at Cairn, once no omission is open and nothing writes to the other store";
 /// What remains after `cairn server --from-minio`, which has imported the users.
 const AFTER_TAKEOVER: &str = "when all jobs minio-BUCKET are done, no omission is open and `cairn admin cluster` has no warning: remove .minio.sys and the folders of the buckets from the volume, but keep .cairn";
 const UNKNOWN_ORIGIN: &str = "these settings apply, and were either made in Cairn, or imported by release 0.3.0 and removed in the source since";
@@ -183,8 +185,10 @@ impl Page<'_> {
         }
         let next = if self.from == cairn_gateway::MINIO_VOLUME {
             AFTER_TAKEOVER
-        } else {
+        } else if self.has_copied {
             AFTER_IMPORT
+        } else {
+            AFTER_COMPARISON
         };
         lines.extend([String::new(), format!("next\t{next}")]);
         lines
@@ -283,6 +287,8 @@ mod tests {
         ] {
             assert!(text.contains(expected), "{expected}\n{text}");
         }
+        page.has_copied = false;
+        assert!(!page.lines().join("\n").contains("--delete"));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::omissions::SettingGap;
 use crate::record::ImportRecord;
 use crate::settings::SourceBucket;
 
-const UNKNOWN: &str = "MinIO does not list a key such as `a/b` while the object `a` exists, so such keys were not copied.";
+const UNKNOWN: &str = "MinIO does not list a key such as `a/b` while the object `a` exists, so any such keys were not copied.";
 const REMEDY: &str = "Before you delete the source, search its drives as \"Keys below an object\" in docs/deployment/migrate.md describes, \
     and accept this entry.";
 
