@@ -20,6 +20,9 @@ use crate::body::Incoming;
 use crate::json::JsonError;
 use crate::{Authenticator, Client, HttpConditions, ResponseBody, trail};
 
+/// The keys of a commit exist at once in the request, the command, the journal and several rows, each in more than one form.
+const DOCUMENT_COPIES: usize = 12;
+
 /// The header that announces the SHA-256 of the body.
 pub const CONTENT_SHA256: HeaderName = HeaderName::from_static("x-amz-content-sha256");
 
@@ -194,7 +197,7 @@ impl Caller {
             document.extend_from_slice(&frame);
         }
         self.check_sha256(&cairn_digest::Sha256::of(&document))?;
-        response_memory::reserve(response_memory::COPIES * document.len()).await?;
+        response_memory::reserve(DOCUMENT_COPIES * document.len()).await?;
         Ok(Some((document.freeze(), memory)))
     }
 }
