@@ -68,7 +68,8 @@ mod tests {
             keys.collect::<Vec<u32>>()
         };
         assert_eq!(kept(), kept());
-        assert!((90..=100).contains(&kept().len()));
+        // At most 100 entries fit. The exact number depends on the version of the library.
+        assert_eq!(kept().len(), 98);
     }
 
     #[test]
