@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_digest::Md5;
 use cairn_model::limits::USER_METADATA_MAX;
+use cairn_objects::encoded_words;
 
 use crate::HeaderList;
 
@@ -55,9 +56,9 @@ fn is_set_by_uploads(name: &str) -> bool {
 /// Sets an entry of the metadata, unless the store would refuse the metadata as too long.
 pub(crate) fn set_if_it_fits(headers: &mut HeaderList, name: &str, value: String) {
     headers.insert(name.to_owned(), value);
-    let lengths = headers
-        .iter()
-        .filter_map(|(name, value)| Some(name.strip_prefix(METADATA)?.len() + value.len()));
+    let lengths = headers.iter().filter_map(|(name, value)| {
+        Some(name.strip_prefix(METADATA)?.len() + encoded_words::text_len(value))
+    });
     if lengths.sum::<usize>() > USER_METADATA_MAX {
         headers.remove(name);
     }
@@ -80,7 +81,7 @@ fn has_value(old: &HeaderList, name: &str, wanted: &str) -> bool {
     match name {
         KMS_KEY => key_id(stored) == key_id(wanted),
         "content-encoding" => stored.replace(' ', "") == wanted.replace(' ', ""),
-        _ => stored == wanted || *stored == format!("=?UTF-8?B?{}?=", STANDARD.encode(wanted)),
+        _ => stored == wanted || *stored == encoded_words::for_response(wanted),
     }
 }
 
@@ -148,6 +149,11 @@ impl WantedAttributes {
         headers.retain(|name, _| {
             (is_description(name) && !self.removes(name)) || name == "x-amz-object-lock-legal-hold"
         });
+        for (name, value) in &mut headers {
+            if name.starts_with(METADATA) {
+                *value = encoded_words::for_upload(value);
+            }
+        }
         // Without a class, the object would get the default of its bucket.
         headers
             .entry(STORAGE_CLASS.into())
@@ -249,6 +255,14 @@ mod tests {
         assert!(other.lost(&old, &new).is_empty());
         let longest = wanted(&[("x-amz-meta-b", &"x".repeat(USER_METADATA_MAX - 1))]);
         assert!(!longest.for_same_content(&old).contains_key(CONTENT_HASH));
+    }
+
+    #[test]
+    fn a_copy_keeps_metadata_that_looks_like_an_encoded_word() {
+        let old = wanted(&[("x-amz-meta-a", "=?UTF-8?Q?a?=")]).headers;
+        let sent = wanted(&[]).for_same_content(&old);
+        let shown = encoded_words::for_response(&sent["x-amz-meta-a"]);
+        assert_eq!(shown, old["x-amz-meta-a"]);
     }
 
     #[test]

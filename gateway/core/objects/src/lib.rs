@@ -9,6 +9,7 @@
 //!   owner              Owner, the account that owns a bucket or an object
 //!   dates, typed_time  Timestamp, and the spellings of a time on the command line
 //!   object_headers     the headers and metadata that are stored with an object
+//!   encoded_words      how metadata that is not ASCII travels in headers
 //!   annotation         the names of annotations
 //!   tags, lock         the tags of an object, and what protects it from its deletion
 //!   conditions, range  when to read or write, and which bytes
@@ -27,6 +28,7 @@ pub mod annotation;
 pub mod conditions;
 pub mod dates;
 pub mod digest;
+pub mod encoded_words;
 pub mod encryption;
 pub mod error;
 pub mod lifecycle;

@@ -4,6 +4,7 @@
 use cairn_model::limits::{OBJECT_HEADERS_MAX, REDIRECT_LEN_MAX, USER_METADATA_MAX};
 
 use crate::dates::Timestamp;
+use crate::encoded_words;
 use crate::error::{Code, S3Error};
 use crate::lock::ObjectLock;
 use crate::tags::ObjectTags;
@@ -62,11 +63,11 @@ impl ObjectHeaders {
         if let Some(redirect) = &self.redirect {
             check_redirect(redirect)?;
         }
-        let metadata: usize = self
-            .metadata
-            .iter()
-            .map(|(name, value)| name.len() + value.len())
-            .sum();
+        let (mut metadata, mut stored) = (0, 0);
+        for (name, value) in &self.metadata {
+            metadata += name.len() + encoded_words::text_len(value);
+            stored += name.len() + value.len();
+        }
         let standard = [
             &self.content_type,
             &self.cache_control,
@@ -77,7 +78,7 @@ impl ObjectHeaders {
             &self.redirect,
         ];
         let standard: usize = standard.into_iter().flatten().map(String::len).sum();
-        if metadata > USER_METADATA_MAX || metadata + standard > OBJECT_HEADERS_MAX {
+        if metadata > USER_METADATA_MAX || stored + standard > OBJECT_HEADERS_MAX {
             return Err(S3Error::new(Code::MetadataTooLarge)
                 .with("Size", metadata.to_string())
                 .with("MaxSizeAllowed", USER_METADATA_MAX.to_string()));

@@ -1,18 +1,16 @@
 //! Parsing and rendering of the headers that are stored with an object: six standard HTTP headers,
 //! the redirection of a website, the user metadata (`x-amz-meta-*`), the tags, the lock and the storage class.
 
-pub(crate) mod encoded_words;
 pub mod lock;
 pub mod storage_class;
 pub mod tags;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_ENCODING, CONTENT_LANGUAGE, CONTENT_TYPE, EXPIRES,
     HeaderMap, HeaderName, HeaderValue,
 };
 
+pub use cairn_objects::encoded_words;
 pub use cairn_objects::object_headers::{Imported, ObjectHeaders};
 
 use crate::error::S3Error;
@@ -94,7 +92,8 @@ pub(crate) fn write(headers: &ObjectHeaders, overrides: &Overrides, out: &mut He
     }
     for (name, value) in &headers.metadata {
         let name = HeaderName::try_from(format!("{META}{name}"));
-        if let (Ok(name), Ok(value)) = (name, HeaderValue::try_from(mail_safe(value))) {
+        let value = HeaderValue::try_from(encoded_words::for_response(value));
+        if let (Ok(name), Ok(value)) = (name, value) {
             out.insert(name, value);
         }
     }
@@ -191,16 +190,15 @@ fn header_value(text: &str) -> Option<HeaderValue> {
     HeaderValue::from_bytes(text.as_bytes()).ok()
 }
 
-/// Encodes metadata for a response, as AWS does. Text that is not printable ASCII becomes a base64
-/// encoded-word (RFC 2047), and encoded-words that stand for printable ASCII are decoded.
-fn mail_safe(text: &str) -> String {
-    if let Some(decoded) = encoded_words::decoded(text) {
-        return decoded;
-    }
-    if text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\t')) {
-        text.to_owned()
-    } else {
-        format!("=?UTF-8?B?{}?=", STANDARD.encode(text))
+/// Changes the metadata of a response into that of an upload whose object shows the same values.
+pub fn prepare_metadata_for_upload(headers: &mut HeaderMap) {
+    for (name, value) in headers {
+        if name.as_str().starts_with(META)
+            && let Ok(shown) = value.to_str()
+            && let Ok(sent) = HeaderValue::try_from(encoded_words::for_upload(shown))
+        {
+            *value = sent;
+        }
     }
 }
 

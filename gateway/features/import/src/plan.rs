@@ -142,6 +142,7 @@ pub(super) fn request(headers: &HeaderMap, length: u64) -> Result<Head, S3Error>
             kept.append(name.clone(), value.clone());
         }
     }
+    cairn_s3::object_headers::prepare_metadata_for_upload(&mut kept);
     kept.insert(CONTENT_LENGTH, HeaderValue::from(length));
     Head::new(Method::PUT, &Uri::from_static("/"), kept)
 }

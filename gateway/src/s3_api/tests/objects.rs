@@ -65,6 +65,26 @@ async fn headers_and_metadata_come_back_and_overrides_replace_them() {
     assert!(got.header("last-modified").ends_with(" GMT"));
 }
 
+#[tokio::test]
+async fn metadata_that_a_copy_sends_back_stays_the_same() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let shown = "=?UTF-8?B?YQ==?=";
+    let headers = [("x-amz-meta-a", "=?UTF-8?B?PT9VVEYtOD9CP1lRPT0/PQ==?=")];
+    site.call_with(Method::PUT, "/bucket/key", &headers, "hello")
+        .await;
+    let headers = [
+        ("x-amz-copy-source", "/bucket/key"),
+        ("x-amz-metadata-directive", "REPLACE"),
+        ("x-amz-meta-a", shown),
+        ("x-amz-meta-b", shown),
+    ];
+    site.call_with(Method::PUT, "/bucket/key", &headers, "")
+        .await;
+    let got = site.call(Method::HEAD, "/bucket/key", "").await;
+    assert_eq!(got.header("x-amz-meta-a"), shown);
+    assert_eq!(got.header("x-amz-meta-b"), "a");
+}
+
 /// A client that resumes a download must not append the bytes of another object to those that it
 /// has.
 #[tokio::test]

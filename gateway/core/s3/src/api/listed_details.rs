@@ -46,6 +46,8 @@ impl ListedDetails {
             write_header("x-amz-storage-class", class, xml);
         }
         for (name, value) in &headers.metadata {
+            let decoded = object_headers::encoded_words::decoded(value);
+            let value = decoded.as_ref().unwrap_or(value);
             write_header(&capitalized(&format!("x-amz-meta-{name}")), value, xml);
         }
         if let Some(shown) = &self.encryption {

@@ -15,6 +15,7 @@ use crate::xml::write;
 pub fn object_headers(stored: &ObjectHeaders) -> HeaderMap {
     let mut headers = HeaderMap::new();
     object_headers::write(stored, &Overrides::default(), &mut headers);
+    object_headers::prepare_metadata_for_upload(&mut headers);
     headers.remove("x-amz-tagging-count");
     headers.remove("x-amz-restore");
     if !stored.tags.is_empty()
@@ -140,7 +141,14 @@ mod tests {
     fn an_upload_gives_an_object_the_stored_headers() {
         let stored = ObjectHeaders {
             content_type: Some("text/plain".to_owned()),
-            metadata: vec![("colour".to_owned(), "red".to_owned())],
+            metadata: vec![
+                ("colour".to_owned(), "red".to_owned()),
+                // The text of this value is itself an encoded-word.
+                (
+                    "word".to_owned(),
+                    encoded_words::for_upload("=?UTF-8?Q?a?="),
+                ),
+            ],
             tags: ObjectTags::stored(vec![Tag {
                 key: "a b".to_owned(),
                 value: "é=".to_owned(),

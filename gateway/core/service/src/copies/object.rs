@@ -21,6 +21,7 @@ use cairn_data::writer;
 use cairn_keys::DataKey;
 use cairn_objects::conditions::{ReadConditions, WriteConditions};
 use cairn_objects::digest::{Algorithm, Checksum};
+use cairn_objects::encoded_words;
 use cairn_objects::encryption::RequestedEncryption;
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::results::CopyOutput;
@@ -451,7 +452,10 @@ impl NewCopy<'_> {
         let copy = self.copy;
         let headers = copy.headers.cloned().map(attributes::from_headers);
         let (mut headers, user_metadata) = match headers {
-            Some(replaced) => (replaced.headers, replaced.user_metadata),
+            Some(mut replaced) => {
+                keep_repeated_values(&mut replaced.user_metadata, &source.user_metadata);
+                (replaced.headers, replaced.user_metadata)
+            }
             None => (source.headers, source.user_metadata),
         };
         attributes::set_redirect(&mut headers, copy.redirect);
@@ -486,6 +490,18 @@ impl NewCopy<'_> {
             etag: copied.etag,
             last_modified: written,
             encryption: self.encryption.as_ref().map(|known| known.shown.clone()),
+        }
+    }
+}
+
+/// Clients change one entry of the metadata by sending all others back as a response has shown them. These entries keep their
+/// stored values, because a value that looks like an encoded-word would otherwise be decoded a second time.
+fn keep_repeated_values(sent: &mut [wire::Header], source: &[wire::Header]) {
+    for entry in sent {
+        if let Some(stored) = source.iter().find(|stored| stored.name == entry.name)
+            && encoded_words::for_response(&stored.value) == entry.value
+        {
+            entry.value.clone_from(&stored.value);
         }
     }
 }

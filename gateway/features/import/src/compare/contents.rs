@@ -8,7 +8,7 @@ use cairn_remote::body::Incoming;
 use cairn_remote::s3::{AnswerBody, Piece, fault};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::head::FromHead as _;
-use cairn_s3::object_headers::ObjectHeaders;
+use cairn_s3::object_headers::{ObjectHeaders, encoded_words};
 use cairn_s3::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::access::BucketRequest;
 use cairn_service::objects::{FoundFor, ReadObject, Version};
@@ -106,6 +106,12 @@ fn differences(there: &ObjectHeaders, here: &ObjectHeaders, now: Timestamp) -> V
     };
     // A retention that has ended protects nothing, and is not copied.
     let retention = |headers: &ObjectHeaders| headers.lock.retention.filter(|one| one.until > now);
+    let shown_metadata = |headers: &ObjectHeaders| -> Vec<_> {
+        let pairs = headers.metadata.iter();
+        pairs
+            .map(|(name, value)| (name.clone(), encoded_words::for_response(value)))
+            .collect()
+    };
     let pairs = [
         ("Content-Type", there.content_type == here.content_type),
         ("Cache-Control", there.cache_control == here.cache_control),
@@ -123,7 +129,7 @@ fn differences(there: &ObjectHeaders, here: &ObjectHeaders, now: Timestamp) -> V
         ),
         ("Expires", there.expires == here.expires),
         ("redirection", there.redirect == here.redirect),
-        ("metadata", there.metadata == here.metadata),
+        ("metadata", shown_metadata(there) == shown_metadata(here)),
         ("tags", there.tags == here.tags),
         ("retention", retention(there) == retention(here)),
         ("legal hold", there.lock.legal_hold == here.lock.legal_hold),
@@ -199,6 +205,29 @@ mod tests {
             all.insert(HeaderName::from_static(name), value.parse().unwrap());
         }
         ObjectHeaders::from_head(&plan::request(&all, 0).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn metadata_is_compared_as_clients_see_it() {
+        let with = |value: &str| ObjectHeaders {
+            metadata: vec![("a".to_owned(), value.to_owned())],
+            ..ObjectHeaders::default()
+        };
+        let compare = |shown, here| {
+            let there = stored(&[("x-amz-meta-a", shown)]);
+            differences(&there, &with(here), Timestamp::from_millis(0))
+        };
+        // Clients of this copy would get `a`.
+        let word = "=?UTF-8?B?YQ==?=";
+        assert_eq!(compare(word, word), ["metadata"]);
+        assert!(compare(word, "=?UTF-8?B?PT9VVEYtOD9CP1lRPT0/PQ==?=").is_empty());
+        assert!(compare("=?UTF-8?B?w6Q=?=", "ä").is_empty());
+    }
+
+    #[test]
+    fn the_longest_metadata_is_accepted_in_its_encoded_form() {
+        let shown = encoded_words::for_response(&"ä".repeat(1_023));
+        assert_eq!(stored(&[("x-amz-meta-ab", &shown)]).metadata.len(), 1);
     }
 
     #[test]

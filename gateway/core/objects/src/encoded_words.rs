@@ -5,22 +5,65 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
+/// Returns the header with which a response shows a metadata value, as AWS does. Text that is not printable ASCII becomes
+/// an encoded-word, and encoded-words that stand for printable ASCII are decoded.
+#[must_use]
+pub fn for_response(stored: &str) -> String {
+    if let Some(decoded) = decoded(stored) {
+        return decoded;
+    }
+    if stored
+        .bytes()
+        .all(|byte| matches!(byte, b' '..=b'~' | b'\t'))
+    {
+        stored.to_owned()
+    } else {
+        encoded(stored)
+    }
+}
+
+/// Returns the header with which an upload gives a copy the value that a response has shown. The receiver would decode
+/// a value that looks like encoded-words, so that value is encoded once more.
+#[must_use]
+pub fn for_upload(shown: &str) -> String {
+    match decoded(shown) {
+        Some(_) => encoded(shown),
+        None => shown.to_owned(),
+    }
+}
+
+/// Returns the bytes that a value counts towards the limit of metadata. These are the bytes of its text, so that the
+/// encoded value of every response can be uploaded again.
+#[must_use]
+pub fn text_len(value: &str) -> usize {
+    meaning(value).map_or(value.len(), |text| text.len())
+}
+
+fn encoded(text: &str) -> String {
+    format!("=?UTF-8?B?{}?=", STANDARD.encode(text))
+}
+
 /// Decodes a value that contains encoded-words, if the decoded text is allowed in a header.
 /// Otherwise it returns `None`, and the value is sent as the client encoded it. S3 does the same
 /// with metadata.
-pub(super) fn decoded(value: &str) -> Option<String> {
+#[must_use]
+pub fn decoded(value: &str) -> Option<String> {
     let is_printable = |text: &str| text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
     meaning(value).filter(|text| is_printable(text) && text.trim() == text)
 }
 
-/// Returns whether two values mean the same text. A store can answer with other encoded-words than it has got.
-pub(crate) fn mean_the_same(one: &str, other: &str) -> bool {
+/// Returns whether a store shows the text that was sent to it. It can answer with other encoded-words than it has got.
+#[must_use]
+pub fn mean_the_same(sent: &str, shown: &str) -> bool {
     let text = |value: &str| meaning(value).unwrap_or_else(|| value.to_owned());
-    one == other || text(one) == text(other)
+    text(sent) == shown || text(sent) == text(shown)
 }
 
 /// Decodes a value that contains encoded-words, if all of them are valid UTF-8.
 fn meaning(value: &str) -> Option<String> {
+    if !value.contains("=?") {
+        return None;
+    }
     let (mut text, mut after_encoded, mut is_encoded) = (String::new(), false, false);
     for (at, word) in value.split(' ').enumerate() {
         let encoded = Encoded::parse(word);
@@ -148,8 +191,17 @@ mod tests {
         fn decoded_words_are_valid_in_a_header(value in "(=[?]UTF-8[?][QB][?][ -~]{0,12}[?]= ?){0,3}[ -~]{0,6}") {
             if let Some(text) = decoded(&value) {
                 prop_assert!(text.bytes().all(|byte| matches!(byte, b' '..=b'~')));
-                prop_assert!(http::HeaderValue::try_from(text).is_ok());
             }
+        }
+
+        #[test]
+        fn a_copy_shows_the_same_value_and_needs_no_more_space(text in "[!-~äß€🦀]{0,12}", layers in 0..4) {
+            let stored = (0..layers).fold(text, |text, _| encoded(&text));
+            let shown = for_response(&stored);
+            let sent = for_upload(&shown);
+            prop_assert_eq!(&for_response(&sent), &shown);
+            prop_assert!(mean_the_same(&sent, &shown));
+            prop_assert!(text_len(&sent) <= text_len(&stored));
         }
     }
 }
