@@ -4,6 +4,7 @@
 //! ```text
 //!  Reclaim   dead large records: punch holes, sync, forget             frees blocks at once
 //!  Compact   mostly dead segments: copy live records, verify, remove   frees the space of small records
+//!  Erase     other dead records and torn ones: punch or zero           bounds the life of deleted data
 //!  Scrub     all live records: read and verify                         fills the damage log
 //! ```
 //!
@@ -11,11 +12,13 @@
 //! delete or a newer record on this disk has replaced.
 
 mod compact;
+mod erase;
 mod pace;
 mod reclaim;
 mod scrub;
 
 pub(crate) use compact::Compact;
+pub(crate) use erase::{Erase, EraseWatch};
 pub(crate) use pace::{Backlog, Urgency};
 pub(crate) use reclaim::Reclaim;
 pub use scrub::ScrubReport;

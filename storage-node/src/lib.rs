@@ -10,7 +10,7 @@
 //!   |-- commit      jobs -> merged writes -> one sync per file -> index -> acknowledgements
 //!   |-- index       (incarnation, shard) -> place; a cache in an OrderedStore
 //!   |-- recovery    rebuilds the index from the segments
-//!   `-- background  reclaim (punch holes), compact, scrub; one step at a time
+//!   `-- background  reclaim (punch holes), compact, erase, scrub; one step at a time
 //! ```
 //!
 //! Each disk has reader threads, writer threads, a committer thread, a background thread and a thread
@@ -41,7 +41,7 @@ mod volume;
 pub use background::{BackgroundStep, Progress, ScrubReport};
 pub use node::{
     DirectoryNotes, DiskReport, DiskSource, DiskState, DiskStatus, DiskTiming, MirroredIndex,
-    PartitionUpdate, RowUpdate, StorageNode, retry_pause,
+    PartitionUpdate, RowUpdate, StorageNode, Unerased, UnerasedReason, retry_pause,
 };
 pub use rebuild::Rebuilder;
 pub use settings::{Drive, Settings, SettingsError};

@@ -1,5 +1,6 @@
 //! A storage node: several disks behind one [`ShardService`].
 
+mod erasure;
 mod faults;
 mod fence;
 mod index_mirror;
@@ -48,6 +49,7 @@ use crate::thread_pool::ThreadPool;
 use crate::volume::{
     Damage, IndexEngine, Job, OpenError, Purpose, Reservation, ScrubCounts, Source, Volume,
 };
+pub use erasure::{Unerased, UnerasedReason};
 pub use index_mirror::MirroredIndex;
 use intake::LeftOut;
 use maintenance::Maintenance;
@@ -287,8 +289,8 @@ impl StorageNode {
         Ok(self.disk(disk)?.volume.take_damage())
     }
 
-    /// Does one step of reclaiming or compaction. Simulations call this in place of the background
-    /// thread.
+    /// Does one step of reclaiming, compaction or erasure. Simulations call this in place of the
+    /// background thread.
     ///
     /// # Errors
     /// `NotMine`.
@@ -614,6 +616,17 @@ impl ShardService for StorageNode {
         disk.volume.check_deletion()?;
         let deletes = only_named_incarnations(&disk.volume, deletes)?;
         disk.commit(|ack| Job::Delete { deletes, ack }).await
+    }
+
+    async fn erase(&self, _disk: DiskId) -> Result<bool, ShardError> {
+        let left = self.erase_now(Duration::from_secs(3)).await;
+        let is_in_progress = |disk: &Unerased| disk.reason == UnerasedReason::InProgress;
+        if left.is_empty() || left.iter().any(is_in_progress) {
+            return Ok(left.is_empty());
+        }
+        let describe = |disk: &Unerased| format!("{}: {}", disk.directory, disk.reason);
+        let problems: Vec<String> = left.iter().map(describe).collect();
+        Err(ShardError::Failed(problems.join("; ")))
     }
 
     async fn probe(&self, disk: DiskId) -> Result<(), ShardError> {

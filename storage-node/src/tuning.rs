@@ -85,6 +85,8 @@ pub(crate) const COMPACT_PERCENT: u64 = 50;
 pub(crate) const COMPACT_PERCENT_FULL: u64 = 3;
 /// A sealed segment is short if it is less than this fraction (one eighth) of a full one.
 pub(crate) const SHORT_SEGMENT_PART: u32 = 8;
+/// A segment also counts as short if holes leave less than this fraction of that length.
+pub(crate) const SPARSE_SEGMENT_PART: u64 = 8;
 /// Short segments are merged if there are at least this many.
 pub(crate) const SHORT_SEGMENTS: usize = 16;
 /// The default percentage of the file system that client writes leave free.
@@ -100,6 +102,12 @@ pub(crate) const CLEAR_ROWS: usize = 4_096;
 pub(crate) const TOMBSTONE_CLEANUP: usize = 256;
 /// Holes that one step punches. Neighbouring records share a hole.
 pub(crate) const PUNCH_HOLES: usize = 64;
+/// The time from a deletion to the pass that erases its record. That leaves 40 minutes of the promised hour for the pass.
+pub(crate) const ERASE_DELAY: Duration = Duration::from_secs(20 * 60);
+/// The time from the opening of a disk to its first pass. It is short, so that restarts cannot postpone the erasure.
+pub(crate) const ERASE_DELAY_AT_START: Duration = Duration::from_secs(60);
+/// Dead records that one step of a pass queues. They take about 2 MiB.
+pub(crate) const ERASE_ROWS: usize = 8_192;
 /// Reclaiming and compaction are behind if they have more than this many segments of garbage to free.
 pub(crate) const BACKLOG_SEGMENTS: u64 = 4;
 /// They do not pause if that garbage is more than this fraction (one tenth) of the free space.

@@ -17,6 +17,7 @@ pub(crate) mod counter;
 mod counting;
 mod damage;
 mod device;
+mod erasure;
 mod files;
 mod identity;
 mod index;
@@ -60,6 +61,7 @@ pub use damage::Damage;
 use damage::DamageLog;
 pub(crate) use damage::Unreadable;
 pub(crate) use device::SharedDevice;
+use erasure::ErasureState;
 use files::Files;
 pub use identity::{VolumeIdentity, read_fence, restore_identity};
 pub use index::IndexEngine;
@@ -104,8 +106,9 @@ pub(crate) struct Volume {
     is_shedding: AtomicBool,
     damage: DamageLog,
     measured_room: Mutex<MeasuredRoom>,
-    /// Dead large records that still occupy blocks, in the order of the disk.
+    /// Dead records that wait for reclaiming, in the order of the disk: large ones, and those that a pass has listed.
     punches: Mutex<BTreeMap<Place, Entry>>,
+    pub(crate) erasure: ErasureState,
     /// The number of reads in progress. Background work gives way to them.
     reading: AtomicUsize,
     closed: AtomicBool,
@@ -250,14 +253,20 @@ impl Volume {
         for effect in effects {
             match effect {
                 Effect::Live(place) => ledger.add_live(place),
-                Effect::Garbage(place) => ledger.add_garbage(place),
+                Effect::Garbage(place) => {
+                    ledger.add_garbage(place);
+                    self.erasure.request_pass();
+                }
                 Effect::Dead(entry) => {
                     self.recent.remove(&entry);
                     ledger.mark_dead(entry.place);
-                    if punch && is_punched(&entry.place) {
+                    if punch
+                        && is_punched(&entry.place)
+                        && self.punches().insert(entry.place, entry).is_none()
+                    {
                         ledger.queue_punch(entry.place);
-                        self.punches().insert(entry.place, entry);
                     }
+                    self.erasure.request_pass();
                 }
                 Effect::TombstoneKept(number) => {
                     if let Some(segment) = ledger.segments.get_mut(&number) {
@@ -353,8 +362,8 @@ pub(crate) fn is_full(error: &std::io::Error) -> bool {
     )
 }
 
-/// Whether the space of a dead record is freed by punching a hole. The space of smaller records is
-/// freed by compaction.
+/// Whether a dead record is punched at once. Smaller records wait for compaction or the next pass of
+/// the erasure.
 pub(crate) fn is_punched(place: &Place) -> bool {
     place.units > crate::tuning::SMALL_UNITS
 }

@@ -45,6 +45,7 @@ const CALM_POINTS: &[&str] = &[
     "snapshot-now",
     "compact-now",
     "punch-one",
+    "erase-now",
 ];
 
 /// Result of a run.

@@ -5,8 +5,8 @@
 //!                   the fuller the disk, the less garbage is enough
 //!  in steps         copy live records to another segment, sync, read back, update the index
 //!  at the end       copy the tombstones that are still needed, sync
-//!  then             remove the segment's index rows, persist the index, delete the file, sync the directory
-//!  after that       remove tombstones that are no longer needed
+//!  then             remove the segment's index row, persist the index, delete the file, sync the directory
+//!  after that       remove the rows of its records, and the tombstones that are no longer needed
 //! ```
 //!
 //! A step reads, writes and reads back through buffers of a few MiB, so hundreds of records need only a few accesses.
@@ -18,10 +18,8 @@
 mod buffers;
 mod copy_batch;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cairn_model::Incarnation;
 use cairn_rpc::ShardError;
 use cairn_world::{ErrorMessage, buggify, is_shortage};
 
@@ -262,10 +260,6 @@ impl Compact {
         let is_saved = volume
             .index
             .edit(|edit| {
-                victim
-                    .found
-                    .iter()
-                    .for_each(|entry| edit.remove_dead(entry));
                 edit.remove_segment_row(victim.number);
                 Ok(())
             })
@@ -277,24 +271,9 @@ impl Compact {
         volume
             .remove_segment(victim.number)
             .map_err(|error| volume.poison("removing a segment", &error))?;
-        let incarnations: BTreeSet<Incarnation> = victim
-            .found
-            .iter()
-            .map(|entry| entry.shape.incarnation)
-            .collect();
-        if volume.has_unreadable {
-            return Ok(()); // An unread region may need any tombstone.
-        }
-        let incarnations: Vec<Incarnation> = incarnations.into_iter().collect();
-        for some in incarnations.chunks(TOMBSTONE_CLEANUP) {
-            let effects = volume
-                .index
-                .edit(|edit| {
-                    let mut some = some.iter();
-                    some.try_for_each(|incarnation| edit.remove_unneeded_tombstones(*incarnation))
-                })
-                .map_err(|error| volume.index_failed(&error))?;
-            volume.apply(effects);
+        // The rows outlive the file, so that the erasure finds the records if the file has to stay.
+        for some in victim.found.chunks(TOMBSTONE_CLEANUP) {
+            volume.forget_dead(some, &[])?;
         }
         Ok(())
     }

@@ -1,9 +1,9 @@
-//! Frees the blocks of dead large records by punching holes into their segments.
+//! Frees the blocks of the queued dead records by punching holes into their segments, or else overwrites them with zeros.
 //!
 //! The steps sweep over the disk in the order of the places. Neighbouring records therefore share a hole, and the holes of
 //! a segment share a sync.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use cairn_store::access::is_damage;
 use cairn_world::buggify;
 
 use super::{BackgroundStep, Progress};
-use crate::tuning::{PUNCH_HOLES, TOMBSTONE_CLEANUP};
+use crate::tuning::{PUNCH_HOLES, STEP_BYTES, TOMBSTONE_CLEANUP};
 use crate::volume::{Entry, Phase, Place, SegmentRow, Volume};
 
 /// Punches holes for dead records. The tombstone or the newer record that replaced each of them was
@@ -49,10 +49,18 @@ impl Reclaim {
         };
         let next = queue.range((self.position, Bound::Unbounded)).take(most);
         let next: Vec<Entry> = next.map(|(_, entry)| *entry).collect();
+        // Unlike a hole, zeros take time in proportion to their length.
+        let (can_punch, mut len) = (self.volume.disk().capabilities().punch, 0);
+        let fits = |entry: &&Entry| {
+            let before = len;
+            len += entry.place.len();
+            can_punch || before < STEP_BYTES
+        };
         let batch: Vec<Entry> = next
             .chunk_by(are_neighbours)
             .take(PUNCH_HOLES)
             .flatten()
+            .take_while(fits)
             .copied()
             .collect();
         for entry in &batch {
@@ -64,17 +72,8 @@ impl Reclaim {
 
     fn reclaim(&mut self) -> Result<Progress, ShardError> {
         self.volume.check()?;
-        if !self.volume.disk().capabilities().punch {
-            return Ok(Progress::Idle);
-        }
         let batch = self.next_batch();
         let (volume, taken) = (&self.volume, batch.len());
-        // Compaction may have removed the segment since the record was queued.
-        let batch: Vec<Entry> = {
-            let ledger = volume.ledger();
-            let here = |entry: &Entry| ledger.segments.contains_key(&entry.place.segment);
-            batch.into_iter().filter(here).collect()
-        };
         // Records whose files cannot be accessed now wait for the next sweep.
         let is_refused = |entry: &Entry| {
             let file = volume.files.get(entry.place.segment);
@@ -85,30 +84,10 @@ impl Reclaim {
         if refused.len() == taken {
             return Ok(Progress::Idle);
         }
-        if let Err(error) = punch(volume, &batch) {
-            // A file system can need space to free some.
-            queue_again(volume, &batch);
-            return Err(error);
-        }
-        let rows = note(volume, &batch);
-        let effects = volume
-            .index
-            .edit(|edit| {
-                for (number, row) in &rows {
-                    edit.put_segment(*number, row);
-                }
-                batch.iter().for_each(|entry| edit.remove_dead(entry));
-                for entry in &batch {
-                    // A record that could not be read when the disk was opened may still need this
-                    // tombstone.
-                    if !volume.has_unreadable {
-                        edit.remove_unneeded_tombstones(entry.shape.incarnation)?;
-                    }
-                }
-                Ok(())
-            })
-            .map_err(|error| volume.index_failed(&error))?;
-        volume.apply(effects);
+        // A file system can need space to free some.
+        let holes = volume.erase(&joined(&batch));
+        let holes = holes.inspect_err(|_| queue_again(volume, &batch))?;
+        volume.forget_dead(&batch, &note(volume, &batch, &holes))?;
         Ok(Progress::Worked(
             batch.iter().map(|entry| entry.place.len()).sum(),
         ))
@@ -124,41 +103,25 @@ fn queue_again(volume: &Volume, entries: &[Entry]) {
     volume.punches().extend(placed);
 }
 
-/// Punches one hole for each run of neighbouring records, and makes the holes durable.
-fn punch(volume: &Volume, batch: &[Entry]) -> Result<(), ShardError> {
-    let mut touched = BTreeMap::new();
-    for neighbours in batch.chunk_by(are_neighbours) {
-        let Some(first) = neighbours.first() else {
-            continue;
-        };
-        let number = first.place.segment;
-        let units = neighbours.iter().map(|entry| entry.place.units).sum();
-        let hole = Place {
-            units,
-            ..first.place
-        }
-        .hole();
-        let punched = volume.files.get(number).and_then(|file| {
-            file.punch(hole.offset(), hole.len())?;
-            touched.insert(number, file);
-            Ok(())
-        });
-        punched.map_err(|error| volume.write_failed("punching a hole", &error))?;
-    }
-    for file in touched.into_values() {
-        file.sync()
-            .map_err(|error| volume.poison("a sync", &error))?;
-    }
-    Ok(())
+/// Returns one place for each run of neighbouring records.
+fn joined(batch: &[Entry]) -> Vec<Place> {
+    let join = |neighbours: &[Entry]| {
+        Some(Place {
+            units: neighbours.iter().map(|entry| entry.place.units).sum(),
+            ..neighbours.first()?.place
+        })
+    };
+    batch.chunk_by(are_neighbours).filter_map(join).collect()
 }
 
 /// Updates the counts of freed blocks and returns the new index rows of the sealed segments.
 /// Without these rows, a start after a crash would count the holes as garbage and compact the
 /// segment for nothing.
-fn note(volume: &Volume, batch: &[Entry]) -> Vec<(u64, SegmentRow)> {
+fn note(volume: &Volume, batch: &[Entry], holes: &[Place]) -> Vec<(u64, SegmentRow)> {
     let sealed: BTreeSet<u64> = {
         let mut ledger = volume.ledger();
-        batch.iter().for_each(|entry| ledger.punched(entry.place));
+        batch.iter().for_each(|entry| ledger.end_punch(entry.place));
+        ledger.punched(holes);
         let is_sealed = |number: &u64| {
             let segment = ledger.segments.get(number);
             segment.is_some_and(|segment| segment.phase == Phase::Sealed)

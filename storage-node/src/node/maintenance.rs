@@ -8,17 +8,18 @@ use cairn_world::{Clock, lock};
 
 use super::share::DiskShare;
 use crate::background::{
-    BackgroundStep, Backlog, Compact, Progress, Reclaim, Scrub, ScrubReport, ScrubWatch, Urgency,
-    verify_all,
+    BackgroundStep, Backlog, Compact, Erase, EraseWatch, Progress, Reclaim, Scrub, ScrubReport,
+    ScrubWatch, Urgency, verify_all,
 };
 use crate::tuning::{COMPACT_PERCENT, IDLE_PAUSE};
 use crate::volume::{ScrubCounts, Volume};
 
-/// Reclaiming, compaction and scrubbing of one disk. Each call does one step.
+/// Reclaiming, compaction, erasure and scrubbing of one disk. Each call does one step.
 #[derive(Debug)]
 pub(super) struct Maintenance {
     steps: Mutex<Steps>,
     scrub_watch: ScrubWatch,
+    pub(super) erase_watch: EraseWatch,
     share: Arc<DiskShare>,
     pub(super) clock: Arc<dyn Clock>,
 }
@@ -27,9 +28,10 @@ pub(super) struct Maintenance {
 struct Steps {
     reclaim: Reclaim,
     compact: Compact,
+    erase: Erase,
     scrub: Scrub,
-    /// Whether compaction did the last step.
-    compacts: bool,
+    /// Which of reclaiming, compaction and erasure does the next step.
+    turn: u8,
 }
 
 impl Maintenance {
@@ -39,15 +41,18 @@ impl Maintenance {
         clock: &Arc<dyn Clock>,
     ) -> Self {
         let scrub = Scrub::new(Arc::clone(volume), Arc::clone(clock));
+        let erase = Erase::new(Arc::clone(volume), Arc::clone(clock));
         Self {
+            erase_watch: erase.watch.clone(),
             scrub_watch: scrub.watch.clone(),
             share: Arc::clone(share),
             clock: Arc::clone(clock),
             steps: Mutex::new(Steps {
                 reclaim: Reclaim::new(Arc::clone(volume)),
                 compact: Compact::new(Arc::clone(volume)),
+                erase,
                 scrub,
-                compacts: true,
+                turn: 0,
             }),
         }
     }
@@ -56,17 +61,17 @@ impl Maintenance {
         lock(&self.steps)
     }
 
-    /// Alternates between reclaiming and compaction, because either can have work for hours.
+    /// Lets reclaiming, compaction and erasure take turns, because each can have work for hours.
     pub(super) fn step(&self) -> Progress {
         let mut steps = self.steps();
         let mut stopped = false;
-        for _ in 0..2 {
-            steps.compacts = !steps.compacts;
-            let progress = if steps.compacts {
-                steps.compact.step()
-            } else {
-                steps.reclaim.step()
+        for _ in 0..3 {
+            let progress = match steps.turn {
+                0 => steps.reclaim.step(),
+                1 => steps.compact.step(),
+                _ => steps.erase.step(),
             };
+            steps.turn = (steps.turn + 1) % 3;
             match progress {
                 Progress::Worked(_) => return progress,
                 Progress::Stopped => stopped = true,
@@ -85,6 +90,10 @@ impl Maintenance {
         let began = self.clock.monotonic();
         match self.step() {
             Progress::Worked(_) if self.share.has_clients() => {
+                let urgency = match urgency {
+                    Urgency::Normal if self.steps().erase.is_urgent() => Urgency::Behind,
+                    urgency => urgency,
+                };
                 urgency.pause_after(self.clock.monotonic().saturating_sub(began))
             }
             Progress::Worked(_) => Duration::ZERO,

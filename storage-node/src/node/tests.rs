@@ -4,6 +4,7 @@ mod access;
 mod compaction;
 mod crash;
 mod damage;
+mod erasure;
 mod faults;
 mod groups;
 mod hangs;

@@ -253,6 +253,21 @@ impl Index {
         })
     }
 
+    /// Returns up to `limit` dead records that follow `after` in the index.
+    pub(crate) fn dead_after(
+        &self,
+        after: Option<&Entry>,
+        limit: usize,
+    ) -> Result<Vec<Entry>, StoreError> {
+        let from = after.map(rows::dead_key).unwrap_or_default();
+        let mut found = Vec::new();
+        self.each(rows::DEAD, &from, |key, value| {
+            found.push(rows::entry(key, value)?);
+            Ok(found.len() < limit)
+        })?;
+        Ok(found)
+    }
+
     /// Passes all tombstone rows to `visit`.
     pub(crate) fn each_tombstone(
         &self,

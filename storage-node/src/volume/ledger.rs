@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::format::Salt;
 use crate::format::tombstone::ENTRY_LEN;
-use crate::tuning::{SMALL_UNITS, TOMBSTONE_RESERVE, UNIT_U64};
+use crate::tuning::{SMALL_UNITS, SPARSE_SEGMENT_PART, TOMBSTONE_RESERVE, UNIT_U64};
 
 /// Kinds of records that are written to different segments, because they are deleted at different
 /// times.
@@ -109,6 +109,8 @@ pub(crate) struct Segment {
     pub(crate) to_punch: u64,
     /// Tombstones in this segment that are still needed.
     pub(crate) tombstones: u64,
+    /// Whether bytes of a client may be outside of the valid records.
+    pub(crate) may_have_torn: bool,
     /// Reservations that have not ended.
     open: u32,
     holes: BTreeMap<u32, u32>,
@@ -128,10 +130,16 @@ impl Segment {
             punched: 0,
             to_punch: 0,
             tombstones: 0,
+            may_have_torn: false,
             open: 0,
             holes: BTreeMap::new(),
             skip_compaction: false,
         }
+    }
+
+    /// The number of units that occupy blocks.
+    fn allocated(&self) -> u64 {
+        u64::from(self.units).saturating_sub(self.punched)
     }
 
     /// The number of units that a copy of the live records and needed tombstones would take.
@@ -323,6 +331,36 @@ impl Ledger {
         }
     }
 
+    /// Returns the segments that may have torn records, and stops filling them. Only in a sealed segment can a torn record
+    /// be told from an open upload.
+    pub(crate) fn drain_torn(&mut self) -> BTreeSet<u64> {
+        let segments = self.segments.iter();
+        let torn = segments.filter(|(_, segment)| segment.may_have_torn);
+        let torn: BTreeSet<u64> = torn.map(|(number, _)| *number).collect();
+        let filled = self
+            .active
+            .extract_if(.., |_, number| torn.contains(number));
+        for (_class, number) in filled.collect::<Vec<_>>() {
+            self.drain(number);
+        }
+        torn
+    }
+
+    /// Notes that an upload has written a part of its record, and will write no trailer.
+    pub(crate) fn mark_torn(&mut self, place: Place) {
+        if let Some(segment) = self.segments.get_mut(&place.segment) {
+            segment.may_have_torn = true;
+        }
+    }
+
+    /// Notes that all torn records of a segment were erased, which has left these holes.
+    pub(crate) fn erased_torn(&mut self, number: u64, holes: &[Place]) {
+        self.punched(holes);
+        if let Some(segment) = self.segments.get_mut(&number) {
+            segment.may_have_torn = false;
+        }
+    }
+
     /// Ends the reservation of an upload that wrote no trailer. The units can be allocated again.
     pub(crate) fn release(&mut self, place: Place) {
         if let Some(segment) = self.segments.get_mut(&place.segment) {
@@ -361,11 +399,19 @@ impl Ledger {
         }
     }
 
-    /// Notes that the blocks of a dead record were freed.
-    pub(crate) fn punched(&mut self, place: Place) {
+    /// Notes that a dead record has left the queue.
+    pub(crate) fn end_punch(&mut self, place: Place) {
         if let Some(segment) = self.segments.get_mut(&place.segment) {
-            segment.punched += u64::from(place.hole().units);
             segment.to_punch = segment.to_punch.saturating_sub(u64::from(place.units));
+        }
+    }
+
+    /// Notes that the blocks of these holes were freed.
+    pub(crate) fn punched(&mut self, holes: &[Place]) {
+        for hole in holes {
+            if let Some(segment) = self.segments.get_mut(&hole.segment) {
+                segment.punched += u64::from(hole.units);
+            }
         }
     }
 
@@ -411,14 +457,17 @@ impl Ledger {
     }
 
     /// Finds the shortest of the sealed segments below `units`, if there are at least `crowd` of
-    /// them. Frequent restarts leave many short segments behind.
+    /// them. Frequent restarts leave many short segments behind. Segments that are almost all holes count
+    /// too, or a disk could end up with a file for each small record.
     pub(crate) fn shortest_of_many(&self, units: u32, crowd: usize) -> Option<u64> {
-        let short: Vec<(u32, u64)> = self
+        let is_sparse =
+            |segment: &Segment| segment.allocated() * SPARSE_SEGMENT_PART < units.into();
+        let short: Vec<(u64, u64)> = self
             .segments
             .iter()
             .filter(|(_, segment)| segment.phase == Phase::Sealed && !segment.skip_compaction)
-            .filter(|(_, segment)| segment.units < units)
-            .map(|(number, segment)| (segment.units, *number))
+            .filter(|(_, segment)| segment.units < units || is_sparse(segment))
+            .map(|(number, segment)| (segment.allocated(), *number))
             .collect();
         let shortest = short.iter().min()?;
         (short.len() >= crowd).then_some(shortest.1)
@@ -448,8 +497,7 @@ impl Ledger {
 
     /// The bytes of the file system that the segments occupy.
     pub(crate) fn allocated(&self) -> u64 {
-        let units = |segment: &Segment| u64::from(segment.units).saturating_sub(segment.punched);
-        self.segments.values().map(units).sum::<u64>() * UNIT_U64
+        self.segments.values().map(Segment::allocated).sum::<u64>() * UNIT_U64
     }
 
     /// The segments that are being filled.

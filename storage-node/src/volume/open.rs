@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use super::commit::{CommitState, Queue};
 use super::counting::Counting;
 use super::damage::DamageLog;
+use super::erasure::ErasureState;
 use super::files::{self, Files};
 use super::identity::Origin;
 use super::index::{Index, IndexEngine};
@@ -131,6 +132,7 @@ impl Volume {
             damage: DamageLog::default(),
             measured_room: Mutex::default(),
             punches: Mutex::new(found.punches),
+            erasure: ErasureState::default(),
             reading: AtomicUsize::new(0),
             closed: AtomicBool::new(false),
             fenced: AtomicU16::new(fenced),

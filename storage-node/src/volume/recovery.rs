@@ -309,6 +309,7 @@ impl Recovery<'_> {
         if let Some(segment) = found.ledger.segments.get_mut(&number) {
             segment.units = keep;
             segment.next = keep;
+            segment.may_have_torn = true;
         }
         Ok(())
     }
@@ -406,6 +407,7 @@ fn trust(row: &SegmentRow) -> Segment {
     segment.live = row.live;
     segment.punched = row.punched;
     segment.tombstones = row.tombstones;
+    segment.may_have_torn = row.may_have_torn;
     segment
 }
 
@@ -416,6 +418,7 @@ fn row(segment: &Segment) -> SegmentRow {
         live: segment.live,
         punched: segment.punched,
         tombstones: segment.tombstones,
+        may_have_torn: segment.may_have_torn,
     }
 }
 

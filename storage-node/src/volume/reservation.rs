@@ -35,8 +35,10 @@ pub(crate) struct Reservation {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// No trailer was written.
+    /// Nothing was written.
     Open,
+    /// Some runs were written, but no trailer.
+    Begun,
     /// A trailer may have been written. The commit step decides what happens to the space.
     Sealed,
     /// The record is durable but not live yet. Its segment stays unsealed, so compaction does not
@@ -73,11 +75,15 @@ impl Reservation {
         let salt = salt.ok_or(ShardError::Refused(
             "the segment of the reservation does not exist",
         ))?;
+        let is_repair = matches!(purpose, Purpose::Repair(_));
+        if is_repair {
+            volume.erasure.rebuilds().insert(place);
+        }
         Ok(Arc::new(Self {
             volume: Arc::clone(volume),
             place,
             salt,
-            is_repair: matches!(purpose, Purpose::Repair(_)),
+            is_repair,
             state: Mutex::new(State::Open),
             last_run: OnceLock::new(),
         }))
@@ -86,6 +92,11 @@ impl Reservation {
     /// Writes a run to its place. The record is not live before the commit.
     pub(crate) fn write(&self, run: &Run) -> Result<(), ShardError> {
         self.volume.check()?;
+        let mut state = self.state();
+        if *state == State::Open {
+            *state = State::Begun;
+        }
+        drop(state);
         self.volume.write_run(self.place, run)
     }
 
@@ -122,7 +133,7 @@ impl Reservation {
     pub(crate) fn held(&self) -> Option<Entry> {
         match *self.state() {
             State::Held(entry) => Some(entry),
-            State::Open | State::Sealed => None,
+            State::Open | State::Begun | State::Sealed => None,
         }
     }
 }
@@ -137,9 +148,24 @@ fn ends_part(len: u64, offset: u64, written: u64) -> bool {
 impl Drop for Reservation {
     fn drop(&mut self) {
         let state = *self.state();
+        let (volume, place) = (&self.volume, self.place);
+        // This comes first, because the next rebuild may get the same place.
+        if self.is_repair {
+            volume.erasure.rebuilds().remove(&place);
+        }
         match state {
-            State::Open => self.volume.ledger().release(self.place),
-            State::Held(_) => self.volume.ledger().add_garbage(self.place),
+            State::Open => volume.ledger().release(place),
+            State::Begun => {
+                volume.ledger().mark_torn(place);
+                volume.ledger().release(place);
+                volume.erasure.request_pass();
+            }
+            State::Held(_) => {
+                volume.ledger().add_garbage(place);
+                volume.erasure.request_pass();
+            }
+            // The commit of a rebuild may have failed, and left a dead record that a pass has skipped.
+            State::Sealed if self.is_repair => volume.erasure.request_pass(),
             State::Sealed => {}
         }
     }

@@ -40,6 +40,10 @@ pub(crate) struct Scanner<'a> {
     pub(crate) used: u32,
     /// The number of units that could not be read.
     pub(crate) unreadable: u64,
+    /// The unit before which the last item begins, if the scan looks for torn records.
+    torn_before: Option<u32>,
+    /// The units outside of the valid items that may hold bytes of a client.
+    pub(crate) torn: Vec<Place>,
     /// The error that ended the scan early.
     refused: Option<io::Error>,
 }
@@ -63,8 +67,34 @@ impl<'a> Scanner<'a> {
             window_at: 0,
             used: 1,
             unreadable: 0,
+            torn_before: None,
+            torn: Vec::new(),
             refused: None,
         })
+    }
+
+    /// Makes the scan fill [`Scanner::torn`], and end with the last item that begins before unit `end`.
+    pub(crate) fn for_torn_records_before(self, end: u32) -> Self {
+        Self {
+            torn_before: Some(end.min(self.end)),
+            ..self
+        }
+    }
+
+    /// Notes a unit that belongs to no valid item, unless it is erased already.
+    fn note_torn(&mut self, unit: u32, bytes: &[u8]) {
+        let kept = if unit == 1 { HEADER_LEN } else { 0 };
+        if bytes.get(kept..) == [0; UNIT].get(kept..) {
+            return;
+        }
+        match self.torn.last_mut() {
+            Some(last) if last.unit + last.units == unit => last.units += 1,
+            _ => self.torn.push(Place {
+                segment: self.number,
+                unit,
+                units: 1,
+            }),
+        }
     }
 
     /// Returns the error if the file could not be accessed. Callers must check this before they use
@@ -146,7 +176,7 @@ impl Iterator for Scanner<'_> {
     type Item = Item;
 
     fn next(&mut self) -> Option<Item> {
-        while self.next < self.end && self.refused.is_none() {
+        while self.next < self.torn_before.unwrap_or(self.end) && self.refused.is_none() {
             let unit = self.next;
             self.next += 1;
             let Some(bytes) = self.unit(unit) else {
@@ -160,6 +190,9 @@ impl Iterator for Scanner<'_> {
             if let Some(found) = tombstone::decode(&bytes, self.salt, unit) {
                 self.used = self.next;
                 return Some(Item::Tombstones(unit, found));
+            }
+            if self.torn_before.is_some() {
+                self.note_torn(unit, &bytes);
             }
         }
         None

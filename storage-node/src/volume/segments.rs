@@ -341,6 +341,7 @@ impl Volume {
             live: segment.live,
             punched: segment.punched,
             tombstones: segment.tombstones,
+            may_have_torn: segment.may_have_torn,
         })
     }
 }

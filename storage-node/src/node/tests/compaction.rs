@@ -165,7 +165,11 @@ fn neighbouring_records_share_a_hole() {
     let (rig, _) = long_segment(&names, |name| name.counter == 50, u64::MAX);
     let (before, operations) = (used(&rig), rig.sim.operations());
     rig.node.maintenance_step(rig.disk).unwrap();
-    assert_eq!(rig.sim.operations() - operations, 3, "two holes and a sync");
+    assert_eq!(
+        rig.sim.operations() - operations,
+        4,
+        "two holes, the first unit and a sync"
+    );
     assert!(before - used(&rig) > 99 * 150_000);
     assert_eq!(rig.get(names[50]), Found::Exact);
     assert!(rig.volume().punches().is_empty());

@@ -102,6 +102,9 @@ fn work(rig: &Rig, world: &mut World, rng: &mut SeededRng, rounds: u64) -> Resul
         for _ in 0..rng.below(4) {
             rig.node.maintenance_step(rig.disk)?;
         }
+        if rng.chance(1, 3) {
+            now(rig.node.erase_now(std::time::Duration::ZERO));
+        }
     }
     Ok(())
 }

@@ -124,6 +124,16 @@ fn a_record_held_is_durable_and_not_given_until_it_lands() {
 }
 
 #[test]
+fn the_erasure_spares_a_record_that_is_held() {
+    let fleet = Fleet::new(coding(2, 1), LEN);
+    let steps = ByHand::held(&fleet);
+    assert_eq!(now(fleet.target.node.erase_now(Default::default())), []);
+    steps.swap().unwrap();
+    assert_eq!(now(fleet.target.node.erase_now(Default::default())), []);
+    assert!(fleet.target.has(&fleet.chunk, 0));
+}
+
+#[test]
 fn a_delete_between_write_and_swap_wins() {
     for damaged in [false, true] {
         let fleet = Fleet::new(coding(2, 1), LEN);

@@ -58,6 +58,7 @@ pub(crate) struct SegmentRow {
     pub(crate) live: u64,
     pub(crate) punched: u64,
     pub(crate) tombstones: u64,
+    pub(crate) may_have_torn: bool,
 }
 
 /// A tombstone that is still needed.
@@ -144,6 +145,7 @@ pub(super) fn segment_value(row: &SegmentRow) -> Bytes {
     for count in [row.live, row.punched, row.tombstones] {
         value.extend(count.to_be_bytes());
     }
+    value.push(u8::from(row.may_have_torn));
     value.into()
 }
 
@@ -160,6 +162,8 @@ pub(super) fn segment(key: &[u8], value: &[u8]) -> Option<(u64, SegmentRow)> {
             live: fields.u64()?,
             punched: fields.u64()?,
             tombstones: fields.u64()?,
+            // Releases before 0.6.0 did not write this byte, and did not erase torn records.
+            may_have_torn: fields.u8() != Some(0),
         },
     ))
 }

@@ -64,7 +64,7 @@ proptest! {
         let key = rows::dead_key(&row);
         prop_assert_eq!(rows::entry(&key, &rows::entry_value(&row)).unwrap(), row);
         let [live, punched, tombstones] = counts;
-        let sealed = SegmentRow { salt: Salt(salt), units, live, punched, tombstones };
+        let sealed = SegmentRow { salt: Salt(salt), units, live, punched, tombstones, may_have_torn: live % 2 == 0 };
         let read = rows::segment(&rows::segment_key(segment), &rows::segment_value(&sealed));
         prop_assert_eq!(read, Some((segment, sealed)));
         let state = StateRow { disk: DiskId(disk), clean, next_segment: segment, next_sequence: sequence };
