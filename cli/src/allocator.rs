@@ -4,7 +4,8 @@
 //! allocator with a heap per thread keeps free blocks of every size in every heap, which no budget can account for. The
 //! threads therefore share a few arenas of jemalloc. `docs/internals/dependencies.md` has the comparison.
 
-use std::ffi::CStr;
+use std::ffi::{CStr, CString};
+use std::ptr;
 
 use tikv_jemallocator::Jemalloc;
 
@@ -25,3 +26,37 @@ const OPTIONS: &CStr = c"narenas:4,dirty_decay_ms:1000,oversize_threshold:0,cach
 #[allow(unsafe_code, reason = "jemalloc finds its options by a symbol name")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static MALLOC_CONF: Option<&u8> = OPTIONS.to_bytes_with_nul().first();
+
+/// The value of `narenas` in [`OPTIONS`].
+const ARENAS: usize = 4;
+
+/// Returns free pages to the kernel at once if the budget has no room for them. Every reuse then costs a page fault.
+/// `chosen` is `--memory`.
+pub(crate) fn fit_into_budget(chosen: Option<u64>) {
+    if cairn_dirs::budget::has_room_for_free_pages(chosen) {
+        return;
+    }
+    // An arena is created when a thread first needs it. Until then it refuses the setting, and later it takes this default.
+    disable_decay("arenas");
+    for arena in 0..ARENAS {
+        disable_decay(&format!("arena.{arena}"));
+    }
+}
+
+#[allow(unsafe_code, reason = "jemalloc changes options through a C function")]
+fn disable_decay(scope: &str) {
+    let Ok(name) = CString::new(format!("{scope}.dirty_decay_ms")) else {
+        return;
+    };
+    let mut millis: isize = 0;
+    // SAFETY: the name ends with a zero, the option is an `ssize_t`, and its old value is not requested.
+    unsafe {
+        tikv_jemalloc_sys::mallctl(
+            name.as_ptr(),
+            ptr::null_mut(),
+            ptr::null_mut(),
+            (&raw mut millis).cast(),
+            size_of_val(&millis),
+        );
+    }
+}

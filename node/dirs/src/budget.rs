@@ -29,6 +29,9 @@ const MEMORY_OF_LARGE_BUFFERS: u64 = 4 * MIB;
 const MEMORY_OF_RESPONSES_MIN: usize = 12 << 20;
 /// With less memory, the unused parts of huge pages would take too much of it.
 const HUGE_PAGES_FROM: u64 = 2 * GIB;
+/// With less memory, [`SLACK`] is smaller than the 25 MiB of free pages that the allocator keeps under hundreds of clients, and
+/// the other shares leave no room for these pages.
+const FREE_PAGES_FROM: u64 = 256 * MIB;
 
 // The shares of the remaining memory, in percent.
 const UPLOADS: u64 = 25;
@@ -103,6 +106,17 @@ fn default_memory(group: Option<u64>, machine: u64) -> u64 {
     group.unwrap_or(machine / 2).max(MEMORY_MIN)
 }
 
+/// Returns the memory of this process. `chosen` is `--memory`.
+fn memory_of_process(chosen: Option<u64>) -> u64 {
+    let of_machine = || default_memory(machine_memory::group_limit(), machine_memory::installed());
+    chosen.unwrap_or_else(of_machine)
+}
+
+/// Returns whether the allocator may keep free pages for reuse. `chosen` is `--memory`.
+pub fn has_room_for_free_pages(chosen: Option<u64>) -> bool {
+    memory_of_process(chosen) >= FREE_PAGES_FROM
+}
+
 /// Switches off transparent huge pages, for a process that should need little memory.
 pub fn avoid_huge_pages() {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
@@ -118,7 +132,7 @@ impl ProcessBudget {
     /// Finds the limits of this process, logs them, and adapts the pages of its memory. `chosen` is `--memory`.
     pub fn establish(chosen: Option<u64>, directories: usize) -> Self {
         let group = machine_memory::group_limit();
-        let memory = chosen.unwrap_or_else(|| default_memory(group, machine_memory::installed()));
+        let memory = memory_of_process(chosen);
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let memory_mib = memory / MIB;
         tracing::debug!(memory_mib, open_files = files, "the limits of this process");
