@@ -301,6 +301,9 @@ pub(crate) struct ServeArgs {
     /// denial
     #[arg(long, value_name = "FILE", env = "CAIRN_AUDIT_LOG", value_parser = setting::path())]
     pub(crate) audit_log: Option<PathBuf>,
+    /// Also write a line to the audit log for each object that is read, and for each listing
+    #[arg(long, env = "CAIRN_AUDIT_READS", action = ArgAction::SetTrue, value_parser = Setting(typed::switch))]
+    pub(crate) audit_reads: bool,
     /// Target for bucket event notifications, for example orders=https://hooks.example/s3. Can be repeated, or given as
     /// a space-separated list
     #[arg(long, value_name = "NAME=URL", env = "CAIRN_NOTIFY", hide_env_values = true, value_parser = Setting(parse::targets))]
@@ -408,6 +411,7 @@ impl ServeArgs {
             },
             site_listen: self.site_listen,
             audit_log: self.audit_log,
+            audit_reads: self.audit_reads,
             notify_credentials_file: self.notify_credentials_file,
             traces: self.traces.settings(self.trace_percent),
             metrics_token_file: self.metrics_token_file,

@@ -33,6 +33,7 @@ mod profile;
 mod reference;
 mod repeated_lines;
 mod restore;
+mod review;
 mod runtime;
 mod service_links;
 mod status;

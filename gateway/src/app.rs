@@ -107,11 +107,14 @@ pub(crate) fn respond<'a>(
     let cause = Cause::new(inner.ids.draw());
     let protocol = identify(inner, cause.request(), &mut request);
     let (context, name) = traces::context(inner, cause.request(), &request);
-    // Visitors of websites are anonymous, and each missing page can be a refusal.
     let is_visit = matches!(protocol, Protocol::Website);
     // A read can make changes too, if it fetches an object that is being imported.
     let is_write = !request.method().is_safe();
-    let audit = inner.audit.get().filter(|_| !is_visit);
+    // Visitors of websites are anonymous, and each missing page can be a refusal. Only a log of all reads needs them.
+    let audit = inner
+        .audit
+        .get()
+        .filter(|_| !is_visit || inner.service.logs.audits_reads());
     let handled = if audit.is_some() || inner.admin.trace_listeners.is_active() {
         let cause = Arc::clone(&cause);
         Either::Right(Box::pin(observed(

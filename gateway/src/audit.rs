@@ -1,4 +1,5 @@
-//! The audit log: a line of JSON for each administrative change, each sign-in and each refusal.
+//! The audit log: a line of JSON for each administrative change, each sign-in and each refusal, and
+//! optionally for each read.
 //!
 //! ```text
 //!   request ──> trail     its caller, its operation, and why it failed
@@ -13,6 +14,7 @@
 
 mod event;
 mod path;
+mod reads;
 mod repeats;
 
 use std::io::Write;
@@ -48,6 +50,8 @@ pub(crate) struct Audit {
 struct Waiting {
     events: Vec<Event>,
     repeats: Repeats,
+    /// The lines about reads. They have a limit of their own, so that reads cannot displace changes and refusals.
+    reads: String,
     /// The number of lines that were dropped since the last line was written.
     dropped: u64,
 }
@@ -136,22 +140,24 @@ impl Audit {
 
     /// Writes the waiting lines, and those about refusals that were repeated until `now`.
     async fn write(&self, now: Duration) -> StepOutcome {
-        let (events, dropped) = {
+        let (events, reads, dropped) = {
             let mut waiting = self.waiting();
             let mut events = std::mem::take(&mut waiting.events);
             events.extend(waiting.repeats.end(now, &self.time()));
-            (events, std::mem::take(&mut waiting.dropped))
+            let reads = std::mem::take(&mut waiting.reads);
+            (events, reads, std::mem::take(&mut waiting.dropped))
         };
         let notice = (dropped > 0).then(|| Event {
             time: self.time(),
             count: Some(dropped),
             ..Event::new(Kind::Dropped)
         });
-        if events.is_empty() && notice.is_none() {
+        if events.is_empty() && reads.is_empty() && notice.is_none() {
             return StepOutcome::Idle;
         }
-        let count = events.len() as u64;
-        let lines: String = notice.iter().chain(&events).map(Event::to_line).collect();
+        let count = (events.len() + reads.lines().count()) as u64;
+        let mut lines: String = notice.iter().chain(&events).map(Event::to_line).collect();
+        lines.push_str(&reads);
         let file = Arc::clone(&self.file);
         let writing = tokio::task::spawn_blocking(move || {
             let mut file = lock(&file);

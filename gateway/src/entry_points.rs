@@ -84,6 +84,20 @@ async fn each_kind_of_caller_keeps_to_its_policy() {
     .await;
 }
 
+#[tokio::test]
+#[ignore = "full check: slow"]
+async fn each_way_of_reading_an_object_reaches_the_audit_log() {
+    let unaudited = comparison::unaudited_reads(&rules::unrestricted(), &entries::all()).await;
+    // These show no content, and their lines name only the bucket.
+    let listings = [
+        "metadata in a listing",
+        "metadata in a search",
+        "tags in a search",
+        "digest in the change log",
+    ];
+    assert_eq!(unaudited, listings);
+}
+
 /// A process can plant only one bug, so each bug has a process of its own.
 #[cfg(debug_assertions)]
 #[test]

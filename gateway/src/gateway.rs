@@ -52,6 +52,11 @@ impl Gateway {
         self.inner.service.logs.enable_audit_log();
     }
 
+    /// Includes reads and listings in the audit log from now on.
+    pub fn audit_reads(&self) {
+        self.inner.service.logs.audit_reads();
+    }
+
     /// Makes the status show a warning about the TLS certificate, or ends the warning with `None`.
     pub fn warn_of_certificate(&self, warning: Option<String>) {
         *cairn_world::lock(&self.inner.admin.certificate_warning) = warning;

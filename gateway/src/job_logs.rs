@@ -26,6 +26,9 @@ impl JobLogs for OfGateway {
         gateway.access_logs.add_job(job, accesses);
         if let Some(audit) = gateway.audit.get() {
             audit.record_job(job, accesses);
+            if gateway.service.logs.audits_reads() {
+                audit.record_job_reads(job, accesses);
+            }
         }
     }
 

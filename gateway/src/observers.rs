@@ -86,6 +86,9 @@ impl Drop for ObservedRequest<'_> {
             trace.publish(self.gateway, &answered);
         }
         if let Some(audit) = self.audit {
+            if self.gateway.service.logs.audits_reads() {
+                audit.record_reads(&answered);
+            }
             audit.record(answered);
         }
     }

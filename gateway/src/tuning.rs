@@ -112,6 +112,8 @@ pub(crate) const USAGE_SERIES: usize = 100;
 
 /// The maximum number of lines that wait to be written to the audit log.
 pub(crate) const AUDIT_LINES: usize = 4_096;
+/// The maximum length of the lines about reads that wait to be written. A job hands over thousands of reads at once.
+pub(crate) const AUDIT_READS_LEN: usize = 16 << 20;
 /// The maximum number of refusals that are told apart when the audit log counts repeated ones.
 pub(crate) const AUDIT_GROUPS: usize = 1_024;
 /// The maximum number of refused objects in a line of the audit log.

@@ -25,6 +25,7 @@ pub(crate) struct S3Port {
     pub(crate) address: SocketAddr,
     tls_min_version: TlsVersion,
     audit_log: Option<AuditFile>,
+    audit_reads: bool,
     sites: Option<SitePort>,
     pub(crate) reset: Option<Arc<StoreReset>>,
     /// The port of the web console.
@@ -70,6 +71,12 @@ impl S3Port {
                 "the port serves plain HTTP: add --tls-cert and --tls-key, or --tls-self-signed",
             ));
         }
+        if settings.audit_reads && settings.audit_log.is_none() {
+            return Err(Fatal::new(
+                "--audit-reads (CAIRN_AUDIT_READS)",
+                "there is no audit log: add --audit-log FILE",
+            ));
+        }
         let listener = match &settings.development {
             Some(port) => port.listener.try_clone(),
             None => Ok(bind_listener(settings.listen)?),
@@ -91,6 +98,7 @@ impl S3Port {
             tls_min_version,
             console,
             audit_log: audit_log.transpose()?,
+            audit_reads: settings.audit_reads,
         })
     }
 
@@ -107,6 +115,9 @@ impl S3Port {
         };
         if let Some(file) = self.audit_log {
             gateway.audit_to(file);
+        }
+        if self.audit_reads {
+            gateway.audit_reads();
         }
         if let Some(port) = self.sites {
             gateway.connect_sites(Arc::new(port));

@@ -42,6 +42,8 @@ pub struct ServeSettings {
     pub gateway: S3Settings,
     /// The file of the audit log, or `-` for standard output. `None` writes none.
     pub audit_log: Option<PathBuf>,
+    /// Whether the audit log includes reads and listings.
+    pub audit_reads: bool,
     /// A file with the credentials of notification targets.
     pub notify_credentials_file: Option<PathBuf>,
     /// Where traces are sent. `None` sends none.

@@ -8,6 +8,7 @@ mod advice;
 mod apply;
 mod architectures;
 mod audit_log;
+mod auditor;
 mod backup;
 mod backup_jobs;
 mod backup_restore;

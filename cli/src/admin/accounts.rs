@@ -19,7 +19,7 @@ use super::{Client, apply, kms_keys};
 use crate::args::{
     AccountArgs, GroupCommand, Holder, HolderArgs, KeyArgs, KeyCommand, PolicyCommand, RoleCommand,
 };
-use crate::{Fatal, console};
+use crate::{Fatal, console, review};
 
 /// The code of IAM's error for a user or a key that does not exist.
 pub(super) const NO_SUCH_ENTITY: &str = "NoSuchEntity";
@@ -483,12 +483,13 @@ pub(super) fn key(client: &Client, command: &KeyCommand) -> Result<(), Fatal> {
             show_key(&of(client, &args.account), args.user.as_deref(), &created);
             Ok(())
         }
+        KeyCommand::List(args) if args.all_accounts => review::access_keys(client),
         KeyCommand::List(args) => {
             match args.account.as_deref().or(args.user.as_ref().map(|_| ROOT)) {
                 None => {
                     let listed = kms_keys::list(client).inspect(|()| console::end_table());
                     console::notice(
-                        "This lists KMS keys. For access keys, add --user NAME or --account root. `cairn admin user list --account root` shows the users.",
+                        "This lists KMS keys. For access keys, add --user NAME or --account root, or --all-accounts for all keys. `cairn admin user list --account root` shows the users.",
                     );
                     listed
                 }

@@ -79,7 +79,7 @@ pub(super) fn for_all(
 ) -> Result<(), Fatal> {
     let mut after = String::new();
     loop {
-        let UsagePage { usages, next } = match holder {
+        let UsagePage { usages, next, .. } = match holder {
             QuotaHolder::Bucket => client.request(routes::BucketUsages::new().after(&after))?,
             QuotaHolder::Account => client.request(routes::AccountUsages::new().after(&after))?,
         };

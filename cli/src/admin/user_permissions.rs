@@ -5,8 +5,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::accounts::{Account, text_of};
-use crate::Fatal;
 use crate::console::{self, printable};
+use crate::{Fatal, review};
 
 /// The elements of a statement that follow its effect, each with the words that introduce it.
 const ELEMENTS: [(&str, &str); 5] = [
@@ -41,12 +41,11 @@ struct AppliedPolicy {
 pub(super) fn show(account: &Account<'_>, name: &str) -> Result<(), Fatal> {
     let user = account.find_user(name)?;
     let name = text_of(&user, "UserName");
-    let owner_id = user.get("OwnerId");
     let mut shown = UserPermissions {
         user: name.to_owned(),
         arn: text_of(&user, "Arn").to_owned(),
         owner: None,
-        is_service_account: owner_id.is_some(),
+        is_service_account: user.get("OwnerId").is_some(),
         access_keys: account.access_keys(Some(name))?,
         policies: user_policies(account, name)?,
     };
@@ -58,19 +57,45 @@ pub(super) fn show(account: &Account<'_>, name: &str) -> Result<(), Fatal> {
             document: parse(Some(own))?,
         });
     }
-    if owner_id.is_some() {
-        let mut users = account.users()?.into_iter().chain([account.user(None)?]);
-        if let Some(owner) = users.find(|user| user.get("UserId") == owner_id) {
-            shown.owner = Some(text_of(&owner, "Arn").to_owned());
-            if let Some(Value::String(name)) = owner.get("UserName") {
-                shown.policies.extend(user_policies(account, name)?);
-            }
+    if let Some(owner) = owner_of(account, &user)? {
+        shown.owner = Some(text_of(&owner, "Arn").to_owned());
+        if let Some(Value::String(name)) = owner.get("UserName") {
+            shown.policies.extend(user_policies(account, name)?);
         }
     }
     console::report(&shown, print);
     console::notice(
-        "Bucket policies, ACLs and roles are not included. They can allow more, and a bucket policy can also deny access.",
+        "Bucket policies, ACLs and roles are not included. They can allow more, and a bucket policy can also deny access. --bucket-policies lists those that name the user.",
     );
+    Ok(())
+}
+
+/// Returns the user for which a service account acts, if that is a user of the account.
+fn owner_of(account: &Account<'_>, user: &Value) -> Result<Option<Value>, Fatal> {
+    let Some(owner_id) = user.get("OwnerId") else {
+        return Ok(None);
+    };
+    let mut users = account.users()?.into_iter().chain([account.user(None)?]);
+    Ok(users.find(|user| user.get("UserId") == Some(owner_id)))
+}
+
+/// Lists the statements of bucket policies that name a user. Those that name its owner apply to a service account too.
+pub(super) fn show_bucket_policies(account: &Account<'_>, name: &str) -> Result<(), Fatal> {
+    if name.starts_with("arn:") {
+        return review::bucket_policies(account.client, &[(name, None)]);
+    }
+    let user = account.find_user(name)?;
+    let owner = owner_of(account, &user)?;
+    let users = owner.iter().chain([&user]);
+    let names: Vec<_> = users
+        .map(|user| (text_of(user, "Arn"), Some(text_of(user, "UserId"))))
+        .collect();
+    review::bucket_policies(account.client, &names)?;
+    if owner.is_none() && user.get("OwnerId").is_some() {
+        console::end_table();
+        let why = "the owner of this key is not a user of the account. Repeat the command with the owner's ARN, which `cairn admin key list --all-accounts` shows";
+        return Err(Fatal::new("the report is incomplete", why));
+    }
     Ok(())
 }
 

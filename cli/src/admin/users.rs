@@ -19,9 +19,17 @@ pub(super) fn run(client: &Client, command: UserCommand) -> Result<(), Fatal> {
     match command {
         UserCommand::List { account: None } => list(client),
         UserCommand::List { account: Some(id) } => accounts::list_users(client, &id),
-        UserCommand::Show { name, account } => {
+        UserCommand::Show {
+            name,
+            account,
+            bucket_policies,
+        } => {
             let id = &account.account;
-            user_permissions::show(&Account { client, id }, &name)
+            if bucket_policies {
+                user_permissions::show_bucket_policies(&Account { client, id }, &name)
+            } else {
+                user_permissions::show(&Account { client, id }, &name)
+            }
         }
         UserCommand::Usage { account, sizes } => usage::accounts(client, account.as_deref(), sizes),
         UserCommand::Quota(args) => usage::limit_account(client, args),
@@ -237,12 +245,12 @@ fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
 
 fn users(client: &Client) -> Result<Vec<User>, Fatal> {
     client
-        .request(routes::ListUsers)
-        .map(|Users { users }| users)
+        .request(routes::ListUsers::new())
+        .map(|all| all.users)
 }
 
 fn list(client: &Client) -> Result<(), Fatal> {
-    console::report(&client.request(routes::ListUsers)?, |all: &Users| {
+    console::report(&client.request(routes::ListUsers::new())?, |all: &Users| {
         explain("Accounts, each with the key of its root user:");
         console::columns(&["access key", "account", "name", "email", "operator"]);
         for user in &all.users {

@@ -19,7 +19,7 @@ pub(crate) struct AccountArgs {
 pub(crate) enum KeyCommand {
     /// Create an additional access key. The secret key is shown only once
     Add(NewKeyArgs),
-    /// List a user's access keys and service accounts, without secret keys. Without --user or --account, list the KMS keys
+    /// List a user's access keys and service accounts, without secret keys. Without --user, --account or --all-accounts, list the KMS keys
     List(ListKeysArgs),
     /// Deactivate an access key
     Deactivate(KeyArgs),
@@ -67,6 +67,9 @@ pub(crate) struct ListKeysArgs {
     /// User name, by default in the account root. With only --account, the account's root user
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
+    /// List every access key of every account, including service accounts and personal keys, with its last use
+    #[arg(long, conflicts_with_all = ["account", "user"])]
+    pub(crate) all_accounts: bool,
 }
 
 #[derive(Debug, Parser)]

@@ -366,10 +366,14 @@ pub(crate) enum UserCommand {
     },
     /// Show what a user or a service account may do: its keys, and its own policies and those of its groups
     Show {
-        /// User name, or the access key of a service account
+        /// User name, or the access key of a service account. With --bucket-policies, also the ARN of a removed user, a person
+        /// or the root user of an account
         name: String,
         #[command(flatten)]
         account: AccountArgs,
+        /// Instead, list the statements in the bucket policies of all accounts that name the user or its account
+        #[arg(long)]
+        bucket_policies: bool,
     },
     /// Show the usage and quotas of accounts
     Usage {

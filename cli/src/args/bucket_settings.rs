@@ -5,16 +5,31 @@ use cairn_transfer::ObjectName;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Parser, Subcommand};
 
-use super::objects::{OneBucketArgs, PresentAccessArgs, stored};
+use super::cp::listed_prefix;
+use super::objects::{OneBucketArgs, PresentAccessArgs, stored, whole_bucket};
 use super::{FormatArgs, parse};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AnonymousCommand {
     /// Show what clients without credentials can do, and which statements and ACLs allow it
     #[command(alias = "get")]
-    Show(OneBucketArgs),
+    Show(ShowAnonymousArgs),
     /// Give clients without credentials this access to the whole bucket, and no more
     Set(SetAnonymousArgs),
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct ShowAnonymousArgs {
+    /// Bucket, such as s3://photos
+    #[arg(required_unless_present = "all_accounts", value_parser = |text: &str| listed_prefix(text).and_then(whole_bucket))]
+    pub(crate) bucket: Option<String>,
+    /// List the buckets of all accounts that are not private
+    #[arg(long, conflicts_with = "bucket")]
+    all_accounts: bool,
+    #[command(flatten)]
+    pub(crate) format: FormatArgs,
+    #[command(flatten)]
+    pub(crate) access: PresentAccessArgs,
 }
 
 #[derive(Debug, Parser)]

@@ -74,7 +74,7 @@ pub(crate) struct DuArgs {
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct SearchArgs {
-    /// Bucket or prefix, such as s3://photos/2026/. Defaults to all buckets
+    /// Bucket or prefix, such as s3://photos/2026/. Defaults to all buckets of your account
     #[arg(value_parser = listed_prefix, default_value = "s3://", hide_default_value = true)]
     pub(crate) prefix: ObjectName,
     /// Only objects with a full key that matches this pattern, such as '*.jpg'. The wildcards * and ? also match
@@ -114,6 +114,12 @@ pub(crate) struct SearchArgs {
     /// Only objects with this SHA-256, if the store has recorded one
     #[arg(long, value_name = "HASH", value_parser = filled())]
     pub(crate) sha256: Option<String>,
+    /// Only objects without server-side encryption. The command fails if it cannot search a bucket completely
+    #[arg(long)]
+    pub(crate) unencrypted: bool,
+    /// Search the buckets of all accounts. This needs the operator action `cairn.admin:ReadObjectNames`
+    #[arg(long, conflicts_with_all = ["content_type", "tag", "metadata", "sha256", "as_of"])]
+    pub(crate) all_accounts: bool,
     /// Include noncurrent versions and delete markers
     #[arg(long, conflicts_with = "as_of")]
     pub(crate) versions: bool,
@@ -145,5 +151,8 @@ impl SearchArgs {
             .with(self.etag.as_deref(), Search::etag)
             .with(self.sha256.as_deref(), Search::sha256)
             .versions(self.versions)
+            // A server of the previous release refuses these parameters, even if they are false.
+            .with(self.unencrypted.then_some(true), Search::unencrypted)
+            .with(self.all_accounts.then_some(true), Search::all_accounts)
     }
 }

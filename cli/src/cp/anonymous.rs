@@ -4,20 +4,26 @@ use cairn_api::anonymous::AnonymousReport;
 use cairn_declarations::buckets::anonymous::{LevelError, WiderStatements, with_level};
 use cairn_policy::AnonymousLevel;
 
+use super::connection::SignedLine;
 use super::objects::with_store;
-use crate::Fatal;
 use crate::args::bucket_settings::{AnonymousCommand, SetAnonymousArgs};
 use crate::bucket_settings::RemoteBucket;
 use crate::bucket_settings::anonymous::{NO_REPORT, summary};
 use crate::console::{self, printable};
+use crate::{Fatal, review};
 
 pub(super) fn run(command: &AnonymousCommand) -> Result<(), Fatal> {
-    let target = match command {
-        AnonymousCommand::Show(target) => target,
-        AnonymousCommand::Set(args) => &args.target,
+    let (name, format, access) = match command {
+        AnonymousCommand::Show(args) => (args.bucket.as_deref(), &args.format, &args.access),
+        AnonymousCommand::Set(SetAnonymousArgs { target, .. }) => {
+            (Some(target.bucket.as_str()), &target.format, &target.access)
+        }
     };
-    let name = target.bucket.as_str();
-    let report = with_store(&target.format, &target.access, |store, _| {
+    let Some(name) = name else {
+        format.select();
+        return review::public_buckets(&SignedLine::new(access.checked()?)?.client);
+    };
+    let report = with_store(format, access, |store, _| {
         let bucket = RemoteBucket { store, name };
         // Only a store that reports the result lets this command know that it has had its effect.
         let before = bucket.anonymous_access()?;

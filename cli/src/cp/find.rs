@@ -13,10 +13,10 @@ use super::connection::SignedLine;
 use super::ls::{listed_time, print};
 use super::output::TerminalOutput;
 use super::store_options;
-use crate::Fatal;
 use crate::args::{DuArgs, FindArgs, FormatArgs, SearchArgs, SizeArgs};
 use crate::bucket_settings::fatal;
 use crate::console::{self, printable};
+use crate::{Fatal, review};
 
 /// What a search is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ fn search(
     let line = SignedLine::new(&args.access)?;
     let output = TerminalOutput::default();
     let store = RemoteStore::new(&line, &output, store_options(&args.access, &line, None));
-    let mut importing = BTreeSet::new();
+    let (mut importing, mut denied) = (BTreeSet::new(), BTreeSet::new());
     let mut token: Option<String> = None;
     let mut has_matches = false;
     let mut has_shared_time = false;
@@ -47,6 +47,13 @@ fn search(
             if importing.insert(bucket.clone()) {
                 output.note(&format!(
                     "{bucket} is being imported. Objects that have not arrived are left out"
+                ));
+            }
+        }
+        for bucket in &page.denied {
+            if denied.insert(bucket.clone()) {
+                output.note(&format!(
+                    "{bucket} is left out, because you may not list it"
                 ));
             }
         }
@@ -73,7 +80,22 @@ fn search(
     if let Some(text) = warning {
         output.note(&text);
     }
-    Ok(())
+    // Other searches keep the exit status on which scripts rely.
+    if !args.unencrypted && !args.all_accounts {
+        return Ok(());
+    }
+    if args.prefix.bucket.is_empty() && !args.all_accounts {
+        output.note(
+            "only the buckets of your account were searched. --all-accounts includes the others",
+        );
+    }
+    if args.unencrypted && !args.versions {
+        output.note("only one version of each object was searched. --versions includes the others");
+    }
+    review::conclude(
+        "these buckets were not searched completely",
+        denied.into_iter().chain(importing),
+    )
 }
 
 /// Returns a version that was committed in the same millisecond as another version of its key.
@@ -160,14 +182,15 @@ fn sort_here(args: &FindArgs, query: &Search) -> Result<(), Fatal> {
         line: String,
     }
     let mut all = Vec::new();
-    search(&args.search, Purpose::Names, query, |page| {
+    // The matches of an incomplete search are printed too.
+    let searched = search(&args.search, Purpose::Names, query, |page| {
         all.extend(page.entries.into_iter().map(|entry| Found {
             line: entry_line(&entry, args.json, args.human_readable),
             size: entry.size,
             modified: entry.last_modified.unwrap_or(entry.modified),
         }));
         Ok(true)
-    })?;
+    });
     match args.sort.as_str() {
         "time" => all.sort_by(|one, other| one.modified.cmp(&other.modified)),
         "size" => all.sort_by_key(|found| found.size),
@@ -176,7 +199,8 @@ fn sort_here(args: &FindArgs, query: &Search) -> Result<(), Fatal> {
     if args.reverse {
         all.reverse();
     }
-    print(&all.into_iter().map(|found| found.line).collect::<String>()).map(drop)
+    print(&all.into_iter().map(|found| found.line).collect::<String>())?;
+    searched
 }
 
 pub(crate) fn entry_line(entry: &CatalogEntry, is_json: bool, human_readable: bool) -> String {

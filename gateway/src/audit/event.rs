@@ -65,6 +65,8 @@ pub(super) struct RefusedObject {
 pub(crate) enum Kind {
     /// An administrative change, or an attempt at one.
     Change,
+    /// An allowed read or listing.
+    Read,
     /// A refused request.
     Refusal,
     /// Refusals that repeated an earlier one.
@@ -183,15 +185,19 @@ impl Event {
     pub(super) fn of_job(job: &str, accesses: &Accesses) -> Vec<Self> {
         let refused = refusals(accesses).into_values().filter_map(|objects| {
             let user = &objects.first()?.0.user;
-            let event = Self {
-                access_key: (!user.access_key.is_empty()).then(|| user.access_key.clone()),
-                operation: Some("Job".to_owned()),
-                job: Some(job.to_owned()),
-                ..Self::by(Kind::Refusal, Some(user.as_ref()))
-            };
-            Some(event.refusing(&objects))
+            Some(Self::by_job(Kind::Refusal, job, user).refusing(&objects))
         });
         refused.collect()
+    }
+
+    /// Describes a job of a user.
+    pub(super) fn by_job(kind: Kind, job: &str, user: &User) -> Self {
+        Self {
+            access_key: (!user.access_key.is_empty()).then(|| user.access_key.clone()),
+            operation: Some("Job".to_owned()),
+            job: Some(job.to_owned()),
+            ..Self::by(kind, Some(user))
+        }
     }
 
     fn by(kind: Kind, user: Option<&User>) -> Self {

@@ -1,6 +1,7 @@
 //! The lines of the audit log for the requests of a whole gateway, and a file that fails.
 
 mod objects;
+mod reads;
 mod secrets;
 mod stage;
 mod targets;

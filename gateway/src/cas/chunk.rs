@@ -156,6 +156,7 @@ pub(super) async fn authorize_read(reach: &ChunkReach<'_>, hash: Sha256) -> Resu
     if !reach.hidden(&[hash]).await?.is_empty() {
         return Err(ChunkError::NoSuchChunk.into());
     }
+    caller.service().logs.note_read("chunk", &hash);
     Ok(())
 }
 

@@ -134,6 +134,9 @@ pub(super) async fn patch(
     if !hidden.is_empty() {
         return Err(ChunkError::Missing(in_order(&sources, hidden)).into());
     }
+    for source in &sources {
+        caller.service().logs.note_read("chunk", source);
+    }
     let (chunk, _memory) = build(caller, &sources, length as usize, body).await?;
     let stored = caller.service().put_chunk_for(
         &caller.origin.user,

@@ -173,13 +173,7 @@ async fn stage<'a>(store: &'a Store, tasks: &[Task], entries: &[Entry]) -> Vec<C
     cells
 }
 
-async fn observe(
-    rule: &Rule,
-    caller: Caller,
-    tasks: &[Task],
-    entries: &[Entry],
-) -> Vec<Observation> {
-    let store = Store::new(rule, caller).await;
+async fn observe(store: Store, tasks: &[Task], entries: &[Entry]) -> Vec<Observation> {
     let cells = stage(&store, tasks, entries).await;
     let position = observation::position(&store).await;
     store.set_rule().await;
@@ -210,7 +204,8 @@ pub(super) async fn compare(
     entries: &[Entry],
 ) -> Vec<Difference> {
     let tasks = plan(rule, entries);
-    let observations = Box::pin(observe(rule, caller, &tasks, entries)).await;
+    let store = Box::pin(Store::new(rule, caller)).await;
+    let observations = Box::pin(observe(store, &tasks, entries)).await;
     let observed = |task: &Task| &observations[tasks.iter().position(|one| one == task).unwrap()];
     let mut differences = Vec::new();
     for (task, got) in tasks.iter().zip(&observations) {
@@ -237,6 +232,24 @@ pub(super) async fn compare(
         }));
     }
     differences
+}
+
+/// Returns the entry points that read an object without a line in an audit log that includes reads.
+pub(super) async fn unaudited_reads(rule: &Rule, entries: &[Entry]) -> Vec<&'static str> {
+    let mut tasks = plan(rule, entries);
+    tasks.retain(|task| !task.is_denied && matches!(task.plain.verb(), Verb::Read | Verb::Copy));
+    let store = Box::pin(Store::new(rule, rule.caller)).await;
+    store.site.gateway.audit_reads();
+    let observations = Box::pin(observe(store, &tasks, entries)).await;
+    let mut unaudited = Vec::new();
+    for (task, got) in tasks.iter().zip(observations) {
+        let name = task.entry.map_or("plain S3", |index| entries[index].name);
+        assert_eq!(got.outcome, Ok(()), "{name}");
+        if got.audited_reads.is_empty() {
+            unaudited.push(name);
+        }
+    }
+    unaudited
 }
 
 /// Checks that plain S3 tells the examples of a rule apart, and logs what it does. Otherwise the comparisons would prove nothing.

@@ -39,6 +39,8 @@ pub(super) struct Observation {
     pub(super) effect: BTreeSet<String>,
     /// The events in the audit log, each with its identity.
     pub(super) audit: BTreeSet<String>,
+    /// The objects in the folder of the cell that the audit log names as read.
+    pub(super) audited_reads: BTreeSet<String>,
     pub(super) accesses: BTreeSet<Access>,
 }
 
@@ -139,6 +141,10 @@ impl Logs {
             line["client"] == address.as_str()
                 || job.is_some_and(|job| line["job"] == *job && is_about_cell(line))
         });
+        let reads = audit.clone().filter(|line| line["event"] == "read");
+        let audited_reads = reads
+            .filter_map(|line| object(line["key"].as_str()?))
+            .collect();
         let audit = audit
             .map(|line| format!("{} of {}", line["event"], line["identity"]))
             .collect();
@@ -150,6 +156,7 @@ impl Logs {
             outcome,
             effect,
             audit,
+            audited_reads,
             accesses: accesses
                 .map(|line| Access {
                     requester: line[4].clone(),

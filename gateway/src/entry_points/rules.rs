@@ -146,6 +146,11 @@ pub(super) fn one_folder() -> Rule {
     }
 }
 
+/// Returns a rule that refuses nothing.
+pub(super) fn unrestricted() -> Rule {
+    rule("no restriction", Verb::ON_CONTENTS, EVERYTHING)
+}
+
 pub(super) fn all() -> Vec<Rule> {
     [
         on_actions(),

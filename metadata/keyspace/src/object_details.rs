@@ -83,6 +83,12 @@ impl<'a> RowDetails<'a> {
         all(self.attributes, 7).next()
     }
 
+    /// Whether the object has server-side encryption of any kind.
+    #[must_use]
+    pub fn is_encrypted(self) -> bool {
+        !first(self.attributes, 30).is_empty()
+    }
+
     /// Whether the object is encrypted with a key of the client (SSE-C).
     #[must_use]
     pub fn has_customer_key(self) -> bool {
@@ -105,7 +111,7 @@ impl<'a> RowDetails<'a> {
             "" => !digest.hash.is_empty() && self.is_one_piece(),
             kind => kind == PieceKind::Bytes.name(),
         };
-        (is_of_bytes && first(self.attributes, 30).is_empty()).then_some(digest.hash)
+        (is_of_bytes && !self.is_encrypted()).then_some(digest.hash)
     }
 
     /// Whether the bytes are in the metadata or in one chunk.

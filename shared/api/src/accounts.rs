@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::states::PersonalKeyState;
 use crate::typed;
 
 /// Creates an account with its root user, or changes the user.
@@ -57,6 +58,40 @@ pub struct User {
 pub struct Users {
     /// The users.
     pub users: Vec<User>,
+    /// The access keys of one account, with `keys_of`. The list of users is empty then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<AccountKeyPage>,
+}
+
+/// A page of the access keys of an account.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct AccountKeyPage {
+    /// The keys, in ascending order.
+    pub keys: Vec<AccountKey>,
+    /// The `after` of the next page, if there is one.
+    pub next: Option<String>,
+}
+
+/// An access key of any kind, without its secret key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct AccountKey {
+    /// The access key.
+    pub access_key: String,
+    /// The ID of the account.
+    pub account: String,
+    /// `root`, `user`, `service-account` or `personal`.
+    pub kind: String,
+    /// The ARN of the user or person for whom the key acts. Null if the owner of a service account was deleted.
+    pub owner: Option<String>,
+    /// Whether the key works. A key is suspended if its owner has no access.
+    #[schema(value_type = String)]
+    pub status: PersonalKeyState,
+    /// When the key was created. Null for the first key of an account.
+    pub created: Option<String>,
+    /// When the key expires.
+    pub expires: Option<String>,
+    /// When the key was last used at this site, to about an hour. Null if no use is recorded.
+    pub last_used: Option<String>,
 }
 
 /// Sets a rate limit. Without numbers, it removes the limit.

@@ -87,6 +87,9 @@ pub struct CatalogPage {
     pub scanned: u64,
     /// Buckets of which only the imported objects were searched.
     pub importing: Vec<String>,
+    /// Buckets of the account that were not searched, because the caller may not list them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub denied: Vec<String>,
     /// Whether the totals are final, and the page is full or the last one.
     pub complete: bool,
     /// Continues the search. It is null at the end.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::anonymous::AnonymousReport;
 use crate::typed;
 
 /// Replaces a quota. What it leaves out is not limited.
@@ -92,4 +93,43 @@ pub struct UsagePage {
     pub usages: Vec<Usage>,
     /// The `after` of the next page, if there is one.
     pub next: Option<String>,
+    /// Who has access to the buckets of this page, with `public` or `naming`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<AccessReview>,
+}
+
+/// The findings about the access to some buckets.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct AccessReview {
+    /// The buckets that are not private, with `public`.
+    pub public: Vec<PublicBucket>,
+    /// The statements that name the user, with `naming`.
+    pub statements: Vec<NamingStatement>,
+    /// The buckets with a setting that cannot be read. Nothing is known about their access.
+    pub unreadable: Vec<String>,
+}
+
+/// A bucket that anonymous clients may be able to use.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct PublicBucket {
+    /// The account that owns the bucket.
+    pub account: String,
+    /// What anonymous clients can do.
+    #[serde(flatten)]
+    pub report: AnonymousReport,
+}
+
+/// A statement of a bucket policy that names a user.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct NamingStatement {
+    /// The bucket.
+    pub bucket: String,
+    /// The account that owns the bucket.
+    pub account: String,
+    /// The position of the statement in the policy, starting at 1.
+    pub statement: usize,
+    /// How it names the user: `principal`, `not-principal`, `condition`, `possible-condition` or `account`.
+    pub named_by: String,
+    /// The statement in JSON.
+    pub document: String,
 }

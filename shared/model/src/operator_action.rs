@@ -43,6 +43,8 @@ actions! {
     ReadJobs,
     /// Reads the change log of the whole cluster.
     ReadChanges,
+    /// Searches the objects of all accounts by what a listing shows, and by their encryption.
+    ReadObjectNames,
     /// Changes nodes, disks, repair, erasure coding and the settings of the cluster.
     ManageCluster,
     /// Sets the compression of buckets, and restores buckets as far as the caller may change their objects.

@@ -9,6 +9,7 @@
 //! Every caller can ask for its identity and what it may do, manage its own account and its jobs as far as policies
 //! allow, and read the usage and the changes of its buckets.
 
+mod access_review;
 mod accounts;
 mod anonymous;
 mod archive;

@@ -110,12 +110,14 @@ impl Identities {
         if let Some(user) = self.cached_user(token.access_key())
             && token.verify(Some(&user.secret), now).is_ok()
         {
+            self.note_use(token.access_key(), &user);
             return Ok((user, token.scopes));
         }
         // The cached row may be outdated.
         let user = self.read_user(token.access_key()).await?;
         token.verify(user.as_ref().map(|user| &user.secret), now)?;
         let user = user.ok_or_else(|| S3Error::new(Code::InvalidToken))?;
+        self.note_use(token.access_key(), &user);
         Ok((user, token.scopes))
     }
 }

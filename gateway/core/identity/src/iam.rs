@@ -27,6 +27,7 @@ mod error;
 mod expiries;
 mod identity;
 mod key_holders;
+mod key_list;
 mod keys;
 mod length;
 mod managed;

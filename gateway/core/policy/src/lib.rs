@@ -19,6 +19,7 @@
 //!   acl                Acl, Grant, CannedAcl; RequestedAcl: what a client asks for
 //!   public             which statements give access to the public; PublicAccessBlock
 //!   anonymous          AnonymousAccess: what clients without credentials can do in a bucket
+//!   mentions           which statements of a bucket policy name a user
 //!   bounds             what a policy allows at most, whatever the request
 //!   actions::operator  the administration of the cluster, which no wildcard grants
 //!   simulation         which statements apply to a request, for tests of policies
@@ -51,6 +52,7 @@ mod fault;
 mod issuer;
 mod json;
 mod keys;
+mod mentions;
 pub mod minio;
 mod pattern;
 mod place;
@@ -86,6 +88,7 @@ pub use fault::Fault;
 pub use issuer::{normalise_issuer, normalise_key, normalise_policy, split_issuer};
 pub use json::check_unique_names;
 pub use keys::{Context, Key, Plain, Tagged, kms_key_anywhere};
+pub use mentions::{Mention, SoughtUser};
 pub use place::Place;
 pub use public::Unknown;
 pub use public_access_block::PublicAccessBlock;

@@ -15,14 +15,14 @@ mod effects;
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause, CommandId, Observer};
-use cairn_identity::User;
+use cairn_identity::{User, trail};
 use cairn_objects::{ObjectKey, S3Error, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -86,6 +86,8 @@ pub struct Access {
     pub key: String,
     /// The version that a command has written or deleted.
     pub version: Option<VersionId>,
+    /// The version that the decision was about, if its row was known.
+    pub found_version: Option<VersionId>,
     /// What the caller does.
     pub usage: Usage,
     /// What has become of it.
@@ -108,6 +110,7 @@ pub(crate) struct Decision<'a> {
     pub(crate) settings: &'a Arc<BucketSettings>,
     pub(crate) user: &'a Arc<User>,
     pub(crate) key: Option<&'a ObjectKey>,
+    pub(crate) object: Option<&'a wire::Object>,
     pub(crate) usage: Usage,
     pub(crate) refusal: Option<&'a S3Error>,
 }
@@ -127,6 +130,7 @@ pub trait JobLogs: Debug + Send + Sync {
 pub struct Logs {
     of_jobs: OnceLock<Arc<dyn JobLogs>>,
     has_audit_log: AtomicBool,
+    audits_reads: AtomicBool,
 }
 
 impl Logs {
@@ -138,6 +142,24 @@ impl Logs {
     /// Collects refusals in all buckets from now on.
     pub fn enable_audit_log(&self) {
         self.has_audit_log.store(true, Ordering::Relaxed);
+    }
+
+    /// Also collects reads and listings for the audit log from now on.
+    pub fn audit_reads(&self) {
+        self.audits_reads.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the audit log includes reads.
+    #[must_use]
+    pub fn audits_reads(&self) -> bool {
+        self.audits_reads.load(Ordering::Relaxed)
+    }
+
+    /// Notes a read that needs no decision in a bucket, such as the read of a chunk by its hash.
+    pub fn note_read(&self, kind: &'static str, name: &dyn Display) {
+        if self.audits_reads() {
+            trail::target(kind, &name.to_string());
+        }
     }
 
     /// Logs the accesses of the job that is this cause. The last ones are handed over when the cause is dropped.
@@ -193,6 +215,9 @@ impl Held {
             user: Arc::clone(decision.user),
             key: key.to_owned(),
             version: None,
+            found_version: decision
+                .object
+                .map(|object| VersionId::of_row(object.versioned, &object.version)),
             usage: decision.usage,
             outcome: decision
                 .refusal
@@ -236,6 +261,7 @@ impl Held {
                 user: Arc::clone(decided.map_or(user, |decided| &decided.user)),
                 key: place.1,
                 version: effect.version,
+                found_version: None,
                 usage: effect.usage,
                 outcome: effect.outcome,
             }
@@ -343,8 +369,13 @@ impl Service {
             if !self.logs.has_audit_log.load(Ordering::Relaxed) {
                 return;
             }
-            // The audit log needs only refusals. A lock can still refuse a deletion that the policies allow.
-            if decision.refusal.is_none() && decision.usage != Usage::Delete {
+            let needs_allowed = match decision.usage {
+                Usage::Read | Usage::List => self.logs.audits_reads(),
+                // A lock can still refuse a deletion that the policies allow.
+                Usage::Delete => true,
+                Usage::Write | Usage::Change | Usage::Bucket => false,
+            };
+            if decision.refusal.is_none() && !needs_allowed {
                 return;
             }
         }

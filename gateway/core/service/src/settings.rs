@@ -83,8 +83,15 @@ impl BucketSettings {
     }
 
     /// Returns whether a setting cannot be read.
-    pub(crate) fn is_unreadable(&self) -> bool {
+    #[must_use]
+    pub fn is_unreadable(&self) -> bool {
         self.is_unreadable
+    }
+
+    /// Returns the bucket policy and its stored text.
+    #[must_use]
+    pub fn policy_with_text(&self) -> Option<(&Policy, &str)> {
+        Some((self.policy.as_ref()?, &self.settings.policy.as_ref()?.text))
     }
 
     /// Returns whether the bucket policy gives access to the public.

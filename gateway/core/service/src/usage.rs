@@ -168,6 +168,7 @@ impl Service {
         Ok(UsagePage {
             usages: answer.usages.into_iter().map(usage).collect(),
             next,
+            access: None,
         })
     }
 

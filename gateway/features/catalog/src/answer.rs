@@ -8,6 +8,7 @@ use cairn_service::storage_classes;
 use cairn_wire::metadata::CatalogEntry;
 
 use crate::ListedName;
+use crate::permissions::SearchedBucket;
 use crate::progress::SearchPage;
 use crate::search::SearchCall;
 
@@ -37,6 +38,7 @@ impl SearchCall<'_> {
             total_bytes: request.counts.then_some(page.total.length),
             scanned: page.scanned,
             importing: page.importing,
+            denied: page.denied,
             complete: page.is_complete,
             token: page.next.map(|token| token.to_text(&request.parameters)),
         })
@@ -52,7 +54,7 @@ impl SearchCall<'_> {
     async fn details_of(&self, entries: &[CatalogEntry]) -> Result<Vec<ListedDetails>, S3Error> {
         if self.request.wants_details
             && let Some(first) = entries.first()
-            && let Some(access) = self.open(first.rank().bucket).await?
+            && let SearchedBucket::Open(access) = self.open(first.rank().bucket).await?
         {
             let names: Vec<_> = entries
                 .iter()

@@ -6,7 +6,8 @@
 //!      └──────────────────────── token, and the best entries of a paused search ────────────────────┘
 //! ```
 //!
-//! A caller learns only what listings, HeadObject and GetObjectTagging would tell it.
+//! A caller learns only what listings, HeadObject and GetObjectTagging would tell it. A caller that may list objects also
+//! learns which of them are unencrypted, so that this answer is never partial.
 
 mod answer;
 mod details;

@@ -1,6 +1,6 @@
 //! Decides what a caller may learn, as for the requests of S3 that would tell the same.
 
-use cairn_identity::Origin;
+use cairn_identity::{OperatorAction, Origin};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_service::access::{BucketRequest, Existing, Facet, Intent, Listed, Listing};
 use cairn_service::objects::Version;
@@ -9,14 +9,20 @@ use cairn_wire::metadata as wire;
 
 use crate::SearchRequest;
 
-/// Authorizes a listing of everything that the search reads in a bucket. Returns `None` for a bucket that a search of all
-/// buckets passes over.
+/// A bucket that a search has reached. Only a search of all buckets goes on without access.
+pub(crate) enum SearchedBucket {
+    Open(BucketAccess),
+    Denied,
+    Deleted,
+}
+
+/// Authorizes a listing of everything that the search reads in a bucket.
 pub(crate) async fn authorize(
     service: &Service,
     origin: &Origin,
     bucket: &str,
     search: &SearchRequest,
-) -> Result<Option<BucketAccess>, S3Error> {
+) -> Result<SearchedBucket, S3Error> {
     let of = match search.query.as_of_ms {
         Some(_) => Listed::Past,
         None if search.query.versions => Listed::Versions,
@@ -33,14 +39,24 @@ pub(crate) async fn authorize(
         .open_bucket(&BucketRequest::new(origin, &bucket))
         .await
     {
-        Err(error) if !is_named && error.code() == Code::NoSuchBucket => return Ok(None),
+        Err(error) if !is_named && error.code() == Code::NoSuchBucket => {
+            return Ok(SearchedBucket::Deleted);
+        }
         opened => opened?,
     };
+    if search.all_accounts {
+        // A customer's bucket policy must not hide objects from an auditor.
+        service
+            .identities
+            .check_operator(origin, OperatorAction::ReadObjectNames)?;
+        service.logs.note_read("bucket", &access.bucket().name);
+        return Ok(SearchedBucket::Open(access));
+    }
     if !is_named && !service.allows(&access, listing).await? {
-        return Ok(None);
+        return Ok(SearchedBucket::Denied);
     }
     service.record(&access, listing).await?;
-    Ok(Some(access))
+    Ok(SearchedBucket::Open(access))
 }
 
 /// A version, and the ways in which the caller can name it.

@@ -34,6 +34,8 @@ pub(crate) struct SearchPage {
     pub(crate) scanned: u64,
     /// The scanned buckets that still have objects in another store.
     pub(crate) importing: Vec<String>,
+    /// The buckets that the caller may not list.
+    pub(crate) denied: Vec<String>,
     pub(crate) is_complete: bool,
     pub(crate) next: Option<SearchToken>,
     /// Entries that later rows can still displace.

@@ -15,8 +15,9 @@ use cairn_wire::metadata::{CatalogFilter, CatalogOrder, FindObjects};
 use crate::token::SearchToken;
 
 /// The parameters that all requests of a search have in common.
-const OF_SEARCH: [&str; 21] = [
+const OF_SEARCH: [&str; 23] = [
     "bucket",
+    "all_accounts",
     "prefix",
     "versions",
     "as_of",
@@ -32,6 +33,7 @@ const OF_SEARCH: [&str; 21] = [
     "meta",
     "etag",
     "sha256",
+    "unencrypted",
     "order",
     "descending",
     "offset",
@@ -60,6 +62,8 @@ const NEVER_EMPTY: [&str; 9] = [
 #[derive(Debug)]
 pub struct SearchRequest {
     pub(crate) bucket: Option<BucketName>,
+    /// Whether an operator searches the buckets of all accounts.
+    pub(crate) all_accounts: bool,
     /// What all queries of the search have in common.
     pub(crate) query: FindObjects,
     pub(crate) limit: u32,
@@ -181,7 +185,20 @@ fn filter(query: &Query) -> Result<CatalogFilter, S3Error> {
         tags: pairs(query, "tag", str::to_owned)?,
         metadata: pairs(query, "meta", stored_metadata)?,
         sha256: read(query, "sha256", sha256)?.unwrap_or_default(),
+        unencrypted: switch(query, "unencrypted")?,
     })
+}
+
+/// Reads `all_accounts`. The operator action allows no reads, so a filter that needs one would silently miss objects.
+fn all_accounts(query: &Query) -> Result<bool, S3Error> {
+    let is_asked = switch(query, "all_accounts")?;
+    let mut excluded = ["bucket", "tag", "meta", "content_type", "sha256"].into_iter();
+    match excluded.find(|name| query.non_empty(name).is_some()) {
+        Some(name) if is_asked => Err(invalid(format!(
+            "all_accounts cannot be combined with {name}"
+        ))),
+        Some(_) | None => Ok(is_asked),
+    }
 }
 
 /// Refuses parameters that would have no effect. A misspelt filter would select too much.
@@ -277,6 +294,7 @@ impl SearchRequest {
                 ..FindObjects::default()
             },
             bucket,
+            all_accounts: all_accounts(query)?,
             limit,
             counts,
             groups,

@@ -6,8 +6,10 @@ use std::time::Duration;
 use cairn_api::catalog::CatalogPage;
 use cairn_boxed::boxed;
 use cairn_data::response_memory;
-use cairn_identity::Origin;
+use cairn_identity::{OperatorAction, Origin};
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::limits::{CATALOG_RESTARTS_MAX, LIST_BUCKETS_MAX};
+use cairn_model::quota::QuotaHolder;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_policy::Resource;
 use cairn_service::BucketAccess;
@@ -17,7 +19,7 @@ use cairn_wire::metadata::FindObjects;
 use tokio::sync::Semaphore;
 
 use crate::paused::SearchOwner;
-use crate::permissions::{self, NamedVersion, ObjectPermissions};
+use crate::permissions::{self, NamedVersion, ObjectPermissions, SearchedBucket};
 use crate::progress::{RunningScan, SearchPage, SearchProgress};
 use crate::token::SearchToken;
 use crate::{Catalog, SearchRequest};
@@ -43,6 +45,23 @@ impl Catalog {
         origin: &Origin,
         request: &SearchRequest,
     ) -> Result<CatalogPage, S3Error> {
+        if request
+            .query
+            .filter
+            .as_ref()
+            .is_some_and(|filter| filter.unencrypted)
+        {
+            // The metadata nodes of the previous release would ignore the filter.
+            let (what, refused) = (
+                "Searches for unencrypted objects",
+                "such a search is refused",
+            );
+            self.service
+                .path
+                .views
+                .require_level(LEVEL_OF_SAFE_DEFAULTS, what, refused)
+                .await?;
+        }
         let call = SearchCall {
             catalog: self,
             request,
@@ -114,6 +133,9 @@ impl SearchCall<'_> {
         if let Some(bucket) = &self.request.bucket {
             return Ok(vec![bucket.as_str().to_owned()]);
         }
+        if self.request.all_accounts {
+            return self.buckets_of_all_accounts().await;
+        }
         let service = &self.catalog.service;
         service
             .identities
@@ -134,8 +156,23 @@ impl SearchCall<'_> {
         Ok(names)
     }
 
-    /// Authorizes the search of a bucket. Returns `None` for one that a search of all buckets passes over.
-    pub(crate) async fn open(&self, bucket: &str) -> Result<Option<BucketAccess>, S3Error> {
+    async fn buckets_of_all_accounts(&self) -> Result<Vec<String>, S3Error> {
+        let service = &self.catalog.service;
+        service
+            .identities
+            .check_operator(self.origin, OperatorAction::ReadObjectNames)?;
+        let mut names = Vec::new();
+        let mut next = Some(String::new());
+        while let Some(after) = next {
+            let page = service.list_usage(QuotaHolder::Bucket, &after).await?;
+            names.extend(page.usages.into_iter().map(|bucket| bucket.name));
+            next = page.next;
+        }
+        Ok(names)
+    }
+
+    /// Authorizes the search of a bucket.
+    pub(crate) async fn open(&self, bucket: &str) -> Result<SearchedBucket, S3Error> {
         permissions::authorize(&self.catalog.service, self.origin, bucket, self.request).await
     }
 
@@ -154,10 +191,14 @@ impl SearchCall<'_> {
             if index > 0 && self.must_stop(scan) {
                 return Ok(false);
             }
-            if let Some(access) = self.open(name).await?
-                && !self.scan_bucket(&access, scan).await?
-            {
-                return Ok(false);
+            match self.open(name).await? {
+                SearchedBucket::Open(access) => {
+                    if !self.scan_bucket(&access, scan).await? {
+                        return Ok(false);
+                    }
+                }
+                SearchedBucket::Denied => scan.page.denied.push(name.clone()),
+                SearchedBucket::Deleted => {}
             }
         }
         Ok(true)

@@ -195,7 +195,7 @@ async fn buckets_of_cairn(store: &Store, listed: &[String]) -> Result<Option<Vec
         let query = [("after", after.as_str())];
         let ask = Ask::get_object("v1", "buckets", &query);
         let document = store.admin_document(ask).await?;
-        let Ok(UsagePage { usages, next }) = serde_json::from_slice(&document) else {
+        let Ok(UsagePage { usages, next, .. }) = serde_json::from_slice(&document) else {
             break;
         };
         all.extend(usages);

@@ -282,6 +282,7 @@ async fn deletions(stage: &Stage) -> Accesses {
         user: Arc::new(User::cluster()),
         key: "k".repeat(900),
         version: None,
+        found_version: None,
         usage: Usage::Delete,
         outcome: Outcome::Done,
     };

@@ -1,6 +1,6 @@
 //! The routes for accounts, users and their limits.
 
-use super::RECORDS_LEN_MAX;
+use super::{NEXT_PAGE, RECORDS_LEN_MAX};
 use crate::route::{AnyObject, AnyValue, NoContent};
 use crate::{accounts, imports, providers};
 
@@ -29,6 +29,8 @@ routes! {
     /// Lists the access keys of the accounts
     ListUsers: Get "/v1/users" -> 200 accounts::Users;
         access Operator(ReadAccounts);
+        query keys_of: &str, about("Lists all access keys of the account with this ID instead, with their last use.");
+        query after: &str, about(NEXT_PAGE);
 
     /// Creates an account with its root user, or changes it
     PutUser: Post "/v1/users" -> 200 accounts::User;

@@ -18,6 +18,7 @@ routes! {
     Search: Get "/v1/catalog" -> 200 catalog::CatalogPage;
         access Policies, or_token(TokenScope::Catalog), unread_body();
         query bucket: &str = "photos", about("The bucket. Without one, all buckets of the account that the caller may list.");
+        query all_accounts: bool, about("The buckets of all accounts. It needs `cairn.admin:ReadObjectNames` instead of permissions to list.");
         query prefix: &str, about("What the keys begin with.");
         query versions: bool, about("All versions and delete markers.");
         query as_of: &str, about("The objects as they were at this time.");
@@ -33,6 +34,7 @@ routes! {
         query meta: &str, repeated(10), about("`NAME` or `NAME=VALUE` of the user metadata.");
         query etag: &str, about("The ETag.");
         query sha256: &str, about("The SHA-256 of the bytes, in hexadecimal or base64.");
+        query unencrypted: bool, about("Only objects without server-side encryption.");
         query order: &str, about("`key`, `time` or `size`.");
         query descending: bool, about("Reverses the order.");
         query limit: u32, range(0, 1000), about("The most entries in the response, by default 1,000. With 0 it only counts.");
@@ -43,9 +45,14 @@ routes! {
         query token: &str, about("The token of the previous response.");
 
     /// Shows what buckets contain
+    ///
+    /// `public` and `naming` also need `cairn.admin:ReadAccounts`.
     BucketUsages: Get "/v1/buckets" -> 200 usage::UsagePage;
         access Operator(ReadUsage);
         query after: &str, about(NEXT_PAGE);
+        query public: bool, about("Adds the buckets of the page that anonymous clients may be able to use.");
+        query naming: &str, about("Adds the statements of bucket policies that name the user, person or account with this ARN.");
+        query user_id: &str, about("The unique ID of that user.");
 
     /// Shows what a bucket contains
     ///

@@ -5,6 +5,7 @@ use cairn_api::routes;
 use cairn_policy::{AnonymousGrant, AnonymousLevel, Extent, GrantSource, MAIN_ACTIONS};
 use cairn_s3::BucketName;
 use cairn_service::access::{BucketAction, BucketRequest};
+use cairn_service::{BucketAccess, Service};
 
 use super::call::Call;
 use crate::api_error::ApiResult;
@@ -16,7 +17,11 @@ pub(super) async fn show(call: Call<routes::AnonymousAccess>) -> ApiResult<Anony
     let permit = service
         .authorize(&request, BucketAction::GetBucketPolicy)
         .await?;
-    let access = service.anonymous_access(&permit).await?;
+    report(service, &permit).await
+}
+
+pub(super) async fn report(service: &Service, bucket: &BucketAccess) -> ApiResult<AnonymousReport> {
+    let access = service.anonymous_access(bucket).await?;
     let [get, list, put, delete] = MAIN_ACTIONS.map(|action| match access.extent(action) {
         Extent::Nothing => AnonymousExtent::No,
         Extent::Partial => AnonymousExtent::Sometimes,
@@ -31,14 +36,14 @@ pub(super) async fn show(call: Call<routes::AnonymousAccess>) -> ApiResult<Anony
         None => AnonymousSummary::Custom,
     };
     Ok(AnonymousReport {
-        bucket: call.route.bucket.clone(),
+        bucket: bucket.bucket().name.clone(),
         access: summary,
         get,
         list,
         put,
         delete,
         grants: access.grants.iter().map(message).collect(),
-        restricted: permit.settings().blocked().restrict_public_buckets,
+        restricted: bucket.settings().blocked().restrict_public_buckets,
     })
 }
 

@@ -10,7 +10,7 @@ use cairn_service::usage::{Holder, UsageError};
 use http::StatusCode;
 
 use super::call::Call;
-use super::oversees;
+use super::{access_review, oversees};
 use crate::api_error::{ApiError, ApiResult};
 use crate::state::AdminState;
 
@@ -35,7 +35,9 @@ impl From<UsageError> for ApiError {
 }
 
 pub(super) async fn buckets(call: Call<routes::BucketUsages>) -> ApiResult<UsagePage> {
-    list(&call, call.query(), QuotaHolder::Bucket).await
+    let mut page = list(&call, call.query(), QuotaHolder::Bucket).await?;
+    page.access = access_review::review(&call, &page.usages).await?;
+    Ok(page)
 }
 
 pub(super) async fn accounts(call: Call<routes::AccountUsages>) -> ApiResult<UsagePage> {

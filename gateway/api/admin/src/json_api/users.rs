@@ -3,6 +3,7 @@
 use cairn_api::accounts::{User, Users};
 use cairn_api::route::NoContent;
 use cairn_api::routes;
+use cairn_iam::QueryError;
 use cairn_identity::OperatorAction;
 use cairn_identity::users::{ROOT, UserError};
 use http::StatusCode;
@@ -43,8 +44,19 @@ impl From<UserError> for ApiError {
 }
 
 pub(super) async fn list(call: Call<routes::ListUsers>) -> ApiResult<Users> {
-    let users = call.service.identities.list_users().await?;
-    Ok(Users { users })
+    let (identities, query) = (&call.service.identities, call.query());
+    let Some(account) = query.get("keys_of") else {
+        let users = identities.list_users().await?;
+        return Ok(Users { users, keys: None });
+    };
+    let after = query.get("after").unwrap_or_default();
+    let page = identities
+        .list_account_keys(&call.origin, account, after)
+        .await;
+    Ok(Users {
+        users: Vec::new(),
+        keys: Some(page.map_err(QueryError::from)?),
+    })
 }
 
 pub(super) async fn add(call: Call<routes::PutUser>) -> ApiResult<User> {

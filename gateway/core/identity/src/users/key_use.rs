@@ -36,6 +36,15 @@ impl Identities {
         }
     }
 
+    /// Returns when the key of a row was last used, including a use that this gateway has not stored yet.
+    pub(crate) fn last_use_ms(&self, row: &wire::User) -> u64 {
+        if self.key_uses.all().contains(&row.access_key) {
+            self.clock.wall()
+        } else {
+            row.used_ms
+        }
+    }
+
     /// Stores the uses that were noted.
     ///
     /// # Errors

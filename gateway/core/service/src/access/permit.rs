@@ -156,6 +156,10 @@ impl Service {
             settings: access.settings(),
             user: access.user(),
             key: intent.key(),
+            object: match intent.object() {
+                Existing::Found(object) | Existing::InPlace(object) => Some(object),
+                Existing::Unknown | Existing::Missing => None,
+            },
             usage,
             refusal,
         });

@@ -58,14 +58,14 @@ impl Service {
         Ok(has_public_list || settings.has_public_policy())
     }
 
-    /// Returns what clients without credentials can do in a bucket.
+    /// Returns what clients without credentials can do in a bucket. The caller must have authorized the question.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn anonymous_access(
         &self,
-        access: &BucketPermit,
+        access: &BucketAccess,
     ) -> Result<AnonymousAccess, S3Error> {
         let (bucket, settings) = (access.bucket(), access.settings());
         let has_acls = self.has_acls(settings).await?;

@@ -57,6 +57,7 @@ impl<'q> RowFilter<'q> {
             before_ms,
             storage_class,
             etag,
+            unencrypted,
             ..
         } = self.asked;
         if after_ms.is_some_and(|first| time_ms < first)
@@ -69,6 +70,7 @@ impl<'q> RowFilter<'q> {
             return min_size.or(*max_size).is_none()
                 && storage_class.is_empty()
                 && etag.is_empty()
+                && !unencrypted
                 && !self.needs_details();
         }
         let class = match row.storage_class {
@@ -79,6 +81,7 @@ impl<'q> RowFilter<'q> {
             && max_size.is_none_or(|most| row.length <= most)
             && (storage_class.is_empty() || storage_class.as_bytes() == class)
             && (etag.is_empty() || etag.as_bytes() == row.etag)
+            && !(*unencrypted && RowDetails::of(value).is_encrypted())
             && (!self.needs_details() || self.takes_details(RowDetails::of(value)))
     }
 
