@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_boxed::boxed;
+use cairn_keys::MasterKey;
 use cairn_s3::Timestamp;
 
 use crate::context::{Context, Copies};
@@ -25,6 +26,8 @@ use crate::{
 pub struct Archive {
     context: Arc<Context>,
     identity: Identity,
+    /// Whether the description still has the master key from before a rotation.
+    has_old_description: bool,
 }
 
 /// A backup in a listing.
@@ -66,11 +69,11 @@ fn absence(context: &Context, top: &[String]) -> ArchiveError {
 }
 
 /// Reads the description. If that is lost, any manifest replaces it.
-async fn identify(context: &Context) -> Result<Identity, ArchiveError> {
+async fn identify(context: &Context) -> Result<(Identity, MasterKey), ArchiveError> {
     // The listing comes first, because it tells a missing bucket from a missing file.
     let top = context.files.top().await?;
-    let fault = match Identity::read(context).await? {
-        Ok(identity) => return Ok(identity),
+    let fault = match Identity::read_with_keys(context).await? {
+        Ok(described) => return Ok(described),
         Err(fault) => fault,
     };
     let ids = backup_ids(context).await?;
@@ -78,7 +81,7 @@ async fn identify(context: &Context) -> Result<Identity, ArchiveError> {
         return Err(absence(context, &top));
     }
     if let Some(identity) = Identity::of_manifests(context, ids).await? {
-        return Ok(identity);
+        return Ok((identity, context.keys.master.clone()));
     }
     let why = format!(
         "it is {fault}, and the target has no readable backup. Use a new directory or prefix"
@@ -108,9 +111,45 @@ impl Archive {
     }
 
     pub(crate) async fn open_in(context: &Context) -> Result<Self, ArchiveError> {
-        let identity = identify(context).await?;
-        let context = context.fresh(identity.target);
-        Ok(Self { context, identity })
+        let (identity, keys) = identify(context).await?;
+        let context = context.with_keys(identity.target, &keys);
+        Ok(Self {
+            context,
+            identity,
+            has_old_description: false,
+        })
+    }
+
+    /// Makes new files use the active master key of a store, if that key is newer than the target's key.
+    #[must_use]
+    pub fn following(self, of_store: &MasterKey) -> Self {
+        let known = &self.context.keys.master;
+        let rotated = known.activate(&of_store.check_value());
+        match rotated.filter(|keys| keys.position() > known.position()) {
+            Some(keys) => Self {
+                context: self.context.with_keys(self.id(), &keys),
+                has_old_description: true,
+                ..self
+            },
+            None => self,
+        }
+    }
+
+    /// Comes before the first file under a new master key. A command with only the old key is then refused, and cannot
+    /// mistake the new files for damage.
+    async fn renew_description(&self) -> Result<(), ArchiveError> {
+        if !self.has_old_description {
+            return Ok(());
+        }
+        match self.identity.write(&self.context).await {
+            Err(error) if error.kind() == ErrorKind::Refused => {
+                let why = format!(
+                    "the master key was rotated, and the target refuses to replace its file {DESCRIPTION}. Allow that once, or use a new directory or prefix: {error}"
+                );
+                Err(self.context.error(ErrorKind::Refused, why))
+            }
+            written => written,
+        }
     }
 
     pub(crate) async fn create_in(
@@ -120,7 +159,10 @@ impl Archive {
         match Self::open_in(context).await {
             Err(error) if error.kind() == ErrorKind::NoTarget => {}
             Err(error) => return Err(error),
-            Ok(archive) => return archive.check_store(history).map(|()| archive),
+            Ok(archive) => {
+                archive.check_store(history)?;
+                return Ok(archive.following(&context.keys.master));
+            }
         }
         let mut target = TargetId([0; 16]);
         context.entropy.fill(&mut target.0);
@@ -368,6 +410,7 @@ impl Archive {
     #[boxed]
     pub async fn begin(&self, plan: BackupPlan) -> Result<Writer, ArchiveError> {
         self.check_store(plan.history)?;
+        self.renew_description().await?;
         Writer::begin(self.context.fresh(self.id()), plan).await
     }
 
@@ -382,6 +425,9 @@ impl Archive {
         retention: &Retention,
         mode: PruneMode,
     ) -> Result<Pruned, ArchiveError> {
+        if mode == PruneMode::Delete {
+            self.renew_description().await?;
+        }
         prune::prune(self.context.fresh(self.id()), retention, mode).await
     }
 }

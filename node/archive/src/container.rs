@@ -9,7 +9,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use crate::context::Context;
 use crate::error::Read;
 use crate::names::{FileId, FileKind};
-use crate::sealed::{Cipher, TAG_LEN};
+use crate::sealed::{Cipher, Ciphers, TAG_LEN};
 use crate::{ArchiveError, BackupId, Fault};
 
 /// The first read of a trailer. Most trailers are shorter.
@@ -46,16 +46,12 @@ impl Part {
     }
 }
 
-fn cipher(
-    context: &Context,
-    kind: FileKind,
-    run: BackupId,
-    sequence: u32,
-) -> Result<Cipher, ArchiveError> {
-    let mut file = Vec::new();
-    run.write(&mut file);
-    file.put_u32(sequence);
-    (context.keys).cipher(&[kind.folder().as_bytes(), &context.id.0, &file])
+/// What the key of a file is derived from.
+fn purpose(context: &Context, kind: FileKind, run: BackupId, sequence: u32) -> Vec<u8> {
+    let mut purpose = [kind.folder().as_bytes(), &context.id.0].concat();
+    run.write(&mut purpose);
+    purpose.put_u32(sequence);
+    purpose
 }
 
 /// Builds a file in memory.
@@ -76,7 +72,9 @@ impl ContainerWriter {
         capacity: usize,
     ) -> Result<Self, ArchiveError> {
         Ok(Self {
-            cipher: cipher(context, kind, run, sequence)?,
+            cipher: context
+                .keys
+                .cipher(&[&purpose(context, kind, run, sequence)])?,
             run,
             sequence,
             buffer: vec![0; capacity],
@@ -124,7 +122,7 @@ pub(crate) struct ContainerReader<'a> {
     context: &'a Context,
     name: String,
     len: u32,
-    cipher: Cipher,
+    cipher: Ciphers,
 }
 
 impl<'a> ContainerReader<'a> {
@@ -137,7 +135,9 @@ impl<'a> ContainerReader<'a> {
             context,
             name: file.name(kind),
             len: file.len,
-            cipher: cipher(context, kind, file.run, file.sequence)?,
+            cipher: context
+                .keys
+                .ciphers(&[&purpose(context, kind, file.run, file.sequence)])?,
         })
     }
 

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
+use cairn_keys::MasterKey;
 use cairn_model::format_version;
 use cairn_world::{Clock, Entropy, lock};
 
@@ -101,6 +102,14 @@ impl Context {
             findings: Arc::default(),
             suspects: Arc::default(),
             ..self.clone()
+        })
+    }
+
+    /// A context without findings, for the files of the target `id`, with other master keys.
+    pub(crate) fn with_keys(&self, id: TargetId, master: &MasterKey) -> Arc<Self> {
+        Arc::new(Self {
+            keys: Keys::new(master),
+            ..Arc::unwrap_or_clone(self.fresh(id))
         })
     }
 
@@ -207,7 +216,7 @@ impl Context {
             Err(fault) => fault,
             Ok(Err(Unopened::Damaged)) => Fault::Damaged,
             Ok(Err(Unopened::WrongKey)) => {
-                let why = "its backups were written with another master key. Only the master key of the store that wrote them can read them";
+                let why = "its backups were written with another master key. Only the newest key file of the store that wrote them can read them";
                 return Err(self.error(ErrorKind::WrongKey, why));
             }
             Ok(Err(Unopened::Version(version))) => {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_keys::MasterKey;
 use cairn_model::ChunkId;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
@@ -92,6 +93,35 @@ struct IdentityMessage {
     cluster: Vec<u8>,
     #[prost(uint32, tag = "3")]
     generation: u32,
+    /// Only in the description, and only after a rotation: the check value of the master key that writes to the target.
+    #[prost(bytes = "vec", tag = "4")]
+    key_check: Vec<u8>,
+    /// The earlier master keys, encrypted with that key.
+    #[prost(bytes = "vec", tag = "5")]
+    earlier_keys: Vec<u8>,
+}
+
+/// Finds the master key of a target that has seen no rotation. The other keys wait, and must not write to the target.
+async fn only_writer(context: &Context) -> Result<MasterKey, ArchiveError> {
+    let given = &context.keys.master;
+    if given.key_count() == 1 {
+        return Ok(given.clone());
+    }
+    for key in given.ring() {
+        match context
+            .with_keys(context.id, &key)
+            .read_sealed(DESCRIPTION)
+            .await
+        {
+            Ok(Ok(_)) => return Ok(key.with(given)),
+            Err(error) if error.kind() != ErrorKind::WrongKey => return Err(error),
+            Ok(Err(_)) | Err(_) => {}
+        }
+    }
+    Err(context.error(
+        ErrorKind::Changed,
+        "it was changed while it was read. Try again",
+    ))
 }
 
 impl Identity {
@@ -100,6 +130,7 @@ impl Identity {
             target: self.target.0.into(),
             cluster: self.history.cluster.into(),
             generation: self.history.generation,
+            ..IdentityMessage::default()
         }
     }
 
@@ -115,10 +146,26 @@ impl Identity {
 
     /// Reads the description of the target.
     pub(crate) async fn read(context: &Context) -> Read<Self> {
-        Ok(context.read_sealed(DESCRIPTION).await?.and_then(|content| {
-            let message = IdentityMessage::decode(content).ok();
-            message.and_then(Self::from_message).ok_or(Fault::Damaged)
-        }))
+        Ok(Self::read_with_keys(context)
+            .await?
+            .map(|(identity, _)| identity))
+    }
+
+    /// Reads the description, and returns the master keys as it arranges them.
+    pub(crate) async fn read_with_keys(context: &Context) -> Read<(Self, MasterKey)> {
+        let message = match context.read_sealed(DESCRIPTION).await? {
+            Ok(content) => IdentityMessage::decode(content).unwrap_or_default(),
+            Err(fault) => return Ok(Err(fault)),
+        };
+        let keys = if message.key_check.is_empty() {
+            Some(only_writer(context).await?)
+        } else {
+            context
+                .keys
+                .master
+                .resolve(&message.key_check, &message.earlier_keys)
+        };
+        Ok(Self::from_message(message).zip(keys).ok_or(Fault::Damaged))
     }
 
     /// Asks the newest readable manifest instead of the description.
@@ -136,7 +183,13 @@ impl Identity {
     }
 
     pub(crate) async fn write(self, context: &Context) -> Result<(), ArchiveError> {
-        let file = context.seal(DESCRIPTION, &self.to_message().encode_to_vec())?;
+        let (mut message, master) = (self.to_message(), &context.keys.master);
+        if master.position() > 0 {
+            let sealed = master.seal_predecessors(context.entropy.as_ref());
+            message.earlier_keys = sealed.map_err(|why| ArchiveError::invalid("backup", why))?;
+            message.key_check = master.check_value().into();
+        }
+        let file = context.seal(DESCRIPTION, &message.encode_to_vec())?;
         context.files.write(DESCRIPTION, file).await
     }
 }

@@ -6,6 +6,8 @@
 //!
 //! The CRC tells a damaged header from another master key and from a newer format.
 
+use std::sync::OnceLock;
+
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use cairn_digest::{Crc64, Sha256, hmac_sha256};
 use cairn_keys::{CheckValue, MasterKey};
@@ -68,16 +70,44 @@ impl Cipher {
     }
 }
 
-#[derive(Clone)]
+/// The keys of one pack or index file, one for each master key. These files do not name their master key.
+pub(crate) struct Ciphers {
+    all: Vec<Cipher>,
+    /// The cipher that has opened a part of the file.
+    fitting: OnceLock<usize>,
+}
+
+impl Ciphers {
+    /// As [`Cipher::open`].
+    pub(crate) fn open(&self, offset: u32, bound: &[u8], sealed: BytesMut) -> Option<Bytes> {
+        let only = (self.all.len() == 1).then_some(0);
+        if let Some(at) = self.fitting.get().copied().or(only) {
+            return self.all.get(at)?.open(offset, bound, sealed);
+        }
+        self.all.iter().enumerate().find_map(|(at, cipher)| {
+            // A failed attempt destroys its bytes.
+            let plain = cipher.open(offset, bound, sealed.clone())?;
+            self.fitting.get_or_init(|| at);
+            Some(plain)
+        })
+    }
+}
+
+/// The active master key writes, and every master key of the ring reads.
+#[derive(Clone, Debug)]
 pub(crate) struct Keys {
-    root: Zeroizing<[u8; 32]>,
+    pub(crate) master: MasterKey,
     check: CheckValue,
 }
 
-impl std::fmt::Debug for Keys {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Keys(..)")
-    }
+fn derive(master: &MasterKey, purpose: &[&[u8]]) -> Zeroizing<[u8; 32]> {
+    let root = Zeroizing::new(hmac_sha256(master.as_bytes(), b"cairn backup 1"));
+    Zeroizing::new(hmac_sha256(root.as_slice(), &purpose.concat()))
+}
+
+fn cipher(master: &MasterKey, purpose: &[&[u8]]) -> Result<Cipher, ArchiveError> {
+    let key = AesGcm::new(derive(master, purpose).as_slice());
+    key.map(Cipher).map_err(|_| refused())
 }
 
 fn crc64(bytes: &[u8]) -> u64 {
@@ -95,27 +125,30 @@ fn header(version: u16, check: &[u8], salt: &[u8]) -> Vec<u8> {
 impl Keys {
     pub(crate) fn new(master: &MasterKey) -> Self {
         Self {
-            root: Zeroizing::new(hmac_sha256(master.as_bytes(), b"cairn backup 1")),
+            master: master.clone(),
             check: master.check_value(),
         }
     }
 
-    fn derive(&self, purpose: &[&[u8]]) -> Zeroizing<[u8; 32]> {
-        Zeroizing::new(hmac_sha256(self.root.as_slice(), &purpose.concat()))
+    pub(crate) fn cipher(&self, purpose: &[&[u8]]) -> Result<Cipher, ArchiveError> {
+        cipher(&self.master, purpose)
     }
 
-    pub(crate) fn cipher(&self, purpose: &[&[u8]]) -> Result<Cipher, ArchiveError> {
-        let key = AesGcm::new(self.derive(purpose).as_slice());
-        key.map(Cipher).map_err(|_| refused())
+    pub(crate) fn ciphers(&self, purpose: &[&[u8]]) -> Result<Ciphers, ArchiveError> {
+        let all = self.master.ring().map(|key| cipher(&key, purpose));
+        Ok(Ciphers {
+            all: all.collect::<Result<_, _>>()?,
+            fitting: OnceLock::new(),
+        })
     }
 
     pub(crate) fn piece_id(&self, target: TargetId, plain: &[u8]) -> PieceId {
-        let hash = self.derive(&[b"piece", &target.0, &Sha256::of(plain)]);
+        let hash = derive(&self.master, &[b"piece", &target.0, &Sha256::of(plain)]);
         PieceId(hash.first_chunk().copied().unwrap_or_default())
     }
 
     pub(crate) fn spare_piece_id(&self, spoilt: PieceId) -> PieceId {
-        let hash = self.derive(&[b"spare", &spoilt.0]);
+        let hash = derive(&self.master, &[b"spare", &spoilt.0]);
         PieceId(hash.first_chunk().copied().unwrap_or_default())
     }
 
@@ -149,10 +182,8 @@ impl Keys {
         if version != format_version::BACKUP {
             return Err(Unopened::Version(version));
         }
-        if check != self.check.as_slice() {
-            return Err(Unopened::WrongKey);
-        }
-        let cipher = self.cipher(&[b"file", &salt, name.as_bytes()]).ok();
+        let key = self.master.activate(&check).ok_or(Unopened::WrongKey)?;
+        let cipher = cipher(&key, &[b"file", &salt, name.as_bytes()]).ok();
         let plain = cipher.and_then(|cipher| cipher.open(0, &head, file));
         plain.ok_or(Unopened::Damaged)
     }

@@ -194,6 +194,7 @@ impl Archiver for StoreArchiver {
             }
         };
         let archive = opened.map_err(|error| error_of(target, &error))?;
+        let archive = archive.following(&connection.master_key);
         Ok(Box::new(OpenArchive {
             finder: archive.finder(),
             unrecorded: Mutex::default(),

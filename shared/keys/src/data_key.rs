@@ -147,7 +147,7 @@ pub fn seal_encryption_key(
     outer.seal(key, &owner(id, version), entropy)
 }
 
-/// Decrypts what [`seal_encryption_key`] has encrypted.
+/// Decrypts what [`seal_encryption_key`] has encrypted with any key of the ring.
 ///
 /// # Errors
 /// See [`CannotDecrypt`].
@@ -157,8 +157,13 @@ pub fn open_encryption_key(
     version: u32,
     sealed: &[u8],
 ) -> Result<DataKey, CannotDecrypt> {
-    let outer = DataKey(master.of_encryption_keys());
-    outer.open(sealed, &owner(id, version))
+    let context = owner(id, version);
+    let open = |key: MasterKey| {
+        DataKey(key.of_encryption_keys())
+            .open(sealed, &context)
+            .ok()
+    };
+    master.ring().find_map(open).ok_or(CannotDecrypt)
 }
 
 fn owner(id: &str, version: u32) -> Vec<u8> {

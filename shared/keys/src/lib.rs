@@ -14,8 +14,10 @@
 
 mod body;
 mod data_key;
+mod file;
 mod master;
 mod minio;
+mod ring;
 mod secret;
 mod session;
 mod signature;
@@ -25,8 +27,10 @@ pub use body::{BODY_ID_LEN, BodyCipher, TAG_LEN, digest_salt, mask_md5, part_dig
 pub use data_key::{
     CannotDecrypt, DATA_KEY_LEN, DataKey, open_encryption_key, seal_encryption_key,
 };
-pub use master::{CHECK_LEN, CheckValue, KEY_LEN, KeyTextError, MasterKey};
+pub use file::{open_file, seal_file};
+pub use master::{CHECK_LEN, CheckValue, KEY_LEN, KEY_TEXT_LEN_MAX, KeyTextError, MasterKey};
 pub use minio::{DOCUMENT_RANDOM_LEN, open_document, seal_document};
+pub use ring::MASTER_KEYS_MAX;
 pub use secret::{CannotOpen, open_user, seal_user};
 pub use session::{open_console_session, open_session, seal_console_session, seal_session};
 pub use signature::{Curve, PublicKey};

@@ -19,22 +19,33 @@ pub type CheckValue = [u8; CHECK_LEN];
 
 /// The length of the fingerprint of a pair of keys in bytes.
 const FINGERPRINT_LEN: usize = 8;
-/// The longest text that can contain a key. Longer texts are refused without reading them.
-const TEXT_LEN_MAX: usize = 4_096;
+/// The longest text that can contain keys. Longer texts are refused without reading them.
+pub const KEY_TEXT_LEN_MAX: usize = 64 << 10;
 
 /// Decodes base64 with or without padding.
 const LENIENT: GeneralPurposeConfig = GeneralPurposeConfig::new()
     .with_decode_padding_mode(DecodePaddingMode::Indifferent)
     .with_decode_allow_trailing_bits(true);
 
-/// The master key of a cluster. Its memory is wiped when it is dropped, and `Debug` never shows it.
+/// The master key of a cluster, with the keys before and after it. Only the active key encrypts and signs, but each key
+/// decrypts what it has encrypted. The memory is wiped when it is dropped, and `Debug` never shows a key.
+#[derive(Clone, PartialEq, Eq)]
+pub struct MasterKey {
+    /// The predecessors of the active key, the oldest first.
+    pub(crate) earlier: Vec<KeyBytes>,
+    pub(crate) active: KeyBytes,
+    /// The keys that wait for a rotation.
+    pub(crate) waiting: Vec<KeyBytes>,
+}
+
+/// One key, which is compared in constant time.
 #[derive(Clone)]
-pub struct MasterKey(Zeroizing<[u8; KEY_LEN]>);
+pub(crate) struct KeyBytes(pub(crate) Zeroizing<[u8; KEY_LEN]>);
 
 /// A text is not a master key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a master key is 32 random bytes, written as 64 hexadecimal digits or 44 characters of base64. `openssl rand -hex 32` creates one"
+    "a master key is 32 random bytes, written as 64 hexadecimal digits or 44 characters of base64. `openssl rand -hex 32` creates one. In a file with several keys, each key needs its own line"
 )]
 pub struct KeyTextError;
 
@@ -44,38 +55,20 @@ impl std::fmt::Debug for MasterKey {
     }
 }
 
-impl PartialEq for MasterKey {
+impl PartialEq for KeyBytes {
     fn eq(&self, other: &Self) -> bool {
         self.0.as_slice().ct_eq(other.0.as_slice()).into()
     }
 }
 
-impl Eq for MasterKey {}
+impl Eq for KeyBytes {}
 
-impl MasterKey {
-    /// Draws a new key.
-    #[must_use]
-    pub fn generate(entropy: &dyn Entropy) -> Self {
-        let mut bytes = Zeroizing::new([0; KEY_LEN]);
-        entropy.fill(bytes.as_mut_slice());
-        Self(bytes)
-    }
-
-    /// Reads a key from its bytes. Returns `None` if the length is wrong.
-    #[must_use]
-    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+impl KeyBytes {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         bytes.try_into().ok().map(Zeroizing::new).map(Self)
     }
 
-    /// Reads a key that may have been typed or pasted: hexadecimal digits in any case, or base64
-    /// with either alphabet. White space and invisible characters are ignored, also between digits.
-    ///
-    /// # Errors
-    /// The text is not a key.
-    pub fn parse(text: &str) -> Result<Self, KeyTextError> {
-        if text.len() > TEXT_LEN_MAX {
-            return Err(KeyTextError);
-        }
+    fn parse(text: &str) -> Result<Self, KeyTextError> {
         let is_visible = |c: &char| c.is_ascii_graphic() || c.is_alphanumeric();
         let plain: Zeroizing<String> = Zeroizing::new(text.chars().filter(is_visible).collect());
         let bytes = match plain.len() {
@@ -94,31 +87,78 @@ impl MasterKey {
         Self::from_bytes(&Zeroizing::new(bytes)).ok_or(KeyTextError)
     }
 
-    /// The bytes of the key.
+    /// Returns a ring with only this key.
+    pub(crate) fn alone(&self) -> MasterKey {
+        MasterKey {
+            earlier: Vec::new(),
+            active: self.clone(),
+            waiting: Vec::new(),
+        }
+    }
+}
+
+impl MasterKey {
+    /// Draws a new key.
     #[must_use]
-    pub fn as_bytes(&self) -> &[u8] {
-        self.0.as_slice()
+    pub fn generate(entropy: &dyn Entropy) -> Self {
+        let mut bytes = Zeroizing::new([0; KEY_LEN]);
+        entropy.fill(bytes.as_mut_slice());
+        KeyBytes(bytes).alone()
     }
 
-    /// The key as hexadecimal digits and a line end, for its file.
+    /// Reads a key from its bytes. Returns `None` if the length is wrong.
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        KeyBytes::from_bytes(bytes).map(|key| key.alone())
+    }
+
+    /// Reads a key that may have been typed or pasted: hexadecimal digits in any case, or base64 with either alphabet.
+    /// White space and invisible characters are ignored, also between digits. Several keys are separated by white space
+    /// or commas, and the last key is active.
+    ///
+    /// # Errors
+    /// The text is not a key or a list of keys.
+    pub fn parse(text: &str) -> Result<Self, KeyTextError> {
+        if text.len() > KEY_TEXT_LEN_MAX {
+            return Err(KeyTextError);
+        }
+        if let Ok(key) = KeyBytes::parse(text) {
+            return Ok(key.alone());
+        }
+        let words = text.split(|c: char| c.is_whitespace() || c == ',');
+        let keys = words.filter(|word| !word.is_empty()).map(KeyBytes::parse);
+        Self::from_keys(keys.collect::<Result<_, _>>()?).ok_or(KeyTextError)
+    }
+
+    /// The bytes of the active key.
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8] {
+        self.active.0.as_slice()
+    }
+
+    /// The text of a key file: one line of hexadecimal digits for each key, the oldest first.
     #[must_use]
     pub fn to_text(&self) -> Zeroizing<String> {
-        let mut text = Zeroizing::new(hex::encode(self.as_bytes()));
-        text.push('\n');
+        let length = self.key_count() * (2 * KEY_LEN + 1);
+        let mut text = Zeroizing::new(String::with_capacity(length));
+        for key in self.all() {
+            text.push_str(&Zeroizing::new(hex::encode(key.0.as_slice())));
+            text.push('\n');
+        }
         text
     }
 
-    /// The check value of the key.
+    /// The check value of the active key.
     #[must_use]
     pub fn check_value(&self) -> CheckValue {
         let mac = hmac_sha256(self.as_bytes(), b"cairn check value 1");
         std::array::from_fn(|at| mac.get(at).copied().unwrap_or_default())
     }
 
-    /// Whether `check` is the check value of this key.
+    /// Whether `check` is the check value of any key of the ring.
     #[must_use]
     pub fn fits(&self, check: &[u8]) -> bool {
-        self.check_value().as_slice().ct_eq(check).into()
+        self.activate(check).is_some()
     }
 
     /// Shows that the node with this public key has the master key, without revealing the master key.
@@ -127,16 +167,21 @@ impl MasterKey {
         hmac_sha256(self.as_bytes(), &[b"cairn join proof 1", node_key].concat())
     }
 
-    /// Whether `proof` was made with this key for the node with this public key.
+    /// Whether `proof` was made with the active key or a waiting key, for the node with this public key.
     #[must_use]
     pub fn is_proven(&self, node_key: &[u8], proof: &[u8]) -> bool {
-        self.proof_for(node_key).as_slice().ct_eq(proof).into()
+        self.unretired()
+            .any(|key| key.proof_for(node_key).as_slice().ct_eq(proof).into())
     }
 
     /// Recognises a pair of an access key and a secret key. Without the master key, guesses cannot be tested against it.
+    /// It depends on the first key, because a rotation must not make the store forget revoked keys.
     #[must_use]
     pub fn fingerprint(&self, access_key: &str, secret_key: &str) -> String {
-        let own = Zeroizing::new(hmac_sha256(self.as_bytes(), b"cairn key fingerprints 1"));
+        let own = Zeroizing::new(hmac_sha256(
+            self.first().as_bytes(),
+            b"cairn key fingerprints 1",
+        ));
         let bound = Zeroizing::new(hmac_sha256(own.as_slice(), access_key.as_bytes()));
         let mac = hmac_sha256(bound.as_slice(), secret_key.as_bytes());
         hex::encode(mac.get(..FINGERPRINT_LEN).unwrap_or_default())
@@ -148,10 +193,11 @@ impl MasterKey {
         hmac_sha256(self.as_bytes(), b"cairn key copy proof 1")
     }
 
-    /// Whether `proof` was made from a copy of this key.
+    /// Whether `proof` was made from a copy of the active key or a waiting key.
     #[must_use]
     pub fn is_copy_proven(&self, proof: &[u8]) -> bool {
-        self.proof_of_copy().as_slice().ct_eq(proof).into()
+        self.unretired()
+            .any(|key| key.proof_of_copy().as_slice().ct_eq(proof).into())
     }
 
     /// The key that encrypts the secret keys of users. Every purpose has a key of its own.
@@ -181,7 +227,7 @@ impl MasterKey {
         for number in std::iter::once(&member).chain(removed) {
             purpose.extend(number.to_be_bytes());
         }
-        Self(Zeroizing::new(hmac_sha256(self.as_bytes(), &purpose)))
+        KeyBytes(Zeroizing::new(hmac_sha256(self.as_bytes(), &purpose))).alone()
     }
 
     /// The seed of the Ed25519 key that signs the checkpoints of a log of receipts.
@@ -248,7 +294,8 @@ mod tests {
             "password",
             &hex[..62],
             &hex.replace('0', "g"),
-            &hex.repeat(2),
+            &hex.trim_end().repeat(2),
+            &format!("{}{}", *hex, &hex[..62]),
             &"é".repeat(22),
             &" ".repeat(1 << 20),
         ] {

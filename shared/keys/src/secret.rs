@@ -63,12 +63,20 @@ pub fn open_user(master: &MasterKey, user: &mut User) -> Result<(), CannotOpen> 
     if *version != VERSION {
         return Err(CannotOpen);
     }
-    let mut body = Zeroizing::new(body.to_vec());
-    let bound = Aad::from(associated(&user.access_key, &user.id));
-    let opened = cipher(&master.of_secrets())?
-        .open_in_place(Nonce::assume_unique_for_key(*nonce), bound, &mut body)
-        .map_err(|_| CannotOpen)?;
-    let secret = std::str::from_utf8(opened).map_err(|_| CannotOpen)?;
+    let bound = associated(&user.access_key, &user.id);
+    let open = |key: MasterKey| {
+        let mut body = Zeroizing::new(body.to_vec());
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        let cipher = cipher(&key.of_secrets()).ok()?;
+        let length = cipher
+            .open_in_place(nonce, Aad::from(&bound), &mut body)
+            .ok()?
+            .len();
+        body.truncate(length);
+        Some(body)
+    };
+    let opened = master.ring().find_map(open).ok_or(CannotOpen)?;
+    let secret = std::str::from_utf8(&opened).map_err(|_| CannotOpen)?;
     user.secret_key.zeroize();
     user.secret_key.push_str(secret);
     Ok(())

@@ -7,6 +7,37 @@ use cairn_world::Clock as _;
 use super::*;
 
 #[tokio::test]
+async fn a_target_follows_a_rotation_of_the_master_key() {
+    let (rig, old, new) = (Rig::new().await, Store::of(0..50), Store::of(0..60));
+    let first = old.back_up(&rig.archive).await.unwrap();
+    let old_key = rig.connection.master_key.clone();
+    let new_key = MasterKey::from_bytes(&[8; 32]).unwrap();
+    let with_key = |master_key| Connection {
+        master_key,
+        ..rig.connection.clone()
+    };
+    let (prepared, memory) = (old_key.with(&new_key), || rig.memory.clone());
+    let rotated = Rig::on(memory(), with_key(prepared.rotated().unwrap())).await;
+    let second = new.back_up(&rotated.archive).await.unwrap();
+    assert_eq!(second.counts.sent_chunks, 10);
+    assert_eq!(kind(rig.open().await), Some(ErrorKind::WrongKey));
+    // A store that was restored to its old key writes with the new key too.
+    let restored = Rig::on(memory(), with_key(prepared)).await;
+    let third = Store::of(0..70).back_up(&restored.archive).await.unwrap();
+    assert_eq!(kind(rig.open().await), Some(ErrorKind::WrongKey));
+    // The description has the earlier key.
+    let only_new = Rig::on(memory(), with_key(new_key)).await;
+    old.assert_is_in(&only_new.archive, first.id).await;
+    new.assert_is_in(&only_new.archive, second.id).await;
+    only_new.prune(1).await.unwrap();
+    assert!(only_new.verify().await.is_intact());
+    rig.delete("cairn-target");
+    assert_eq!(kind(rig.open().await), Some(ErrorKind::WrongKey));
+    let archive = rotated.open().await.unwrap();
+    Store::of(0..70).assert_is_in(&archive, third.id).await;
+}
+
+#[tokio::test]
 async fn a_later_backup_sends_only_what_is_new() {
     let (rig, old, new) = (Rig::new().await, Store::of(0..200), Store::of(0..202));
     let first = old.back_up(&rig.archive).await.unwrap();
