@@ -18,9 +18,11 @@ mod kms_keys;
 mod leases;
 mod limits;
 mod lost;
+mod master_key;
 mod omissions;
 mod part_ids;
 mod providers;
+mod purge;
 pub(crate) mod receipt;
 mod receipts;
 pub(crate) mod repair;
@@ -51,6 +53,10 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::User(command) => users::run(&client, command),
         AdminCommand::Key(command) => accounts::key(&client, &command),
         AdminCommand::KmsKey(command) => kms_keys::run(&client, &command),
+        AdminCommand::RotateMasterKey { prepare: true, .. } => master_key::prepare(&client),
+        AdminCommand::RotateMasterKey { key_copy, .. } => {
+            master_key::rotate(&client, &args.store, key_copy)
+        }
         AdminCommand::Group(command) => accounts::group(&client, &command),
         AdminCommand::Role(command) => accounts::role(&client, &command),
         AdminCommand::Policy(command) => accounts::policy(&client, &command),
@@ -81,6 +87,7 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         } => backup::update(&client, &file),
         AdminCommand::Cluster => cluster::show(&client),
         AdminCommand::Space { sizes } => space::show(&client, sizes),
+        AdminCommand::Purge => purge::run(&client),
         AdminCommand::Repair(args) => repair::run(&client, &args),
         AdminCommand::Trace(args) => trace::run(&client, &args),
         AdminCommand::Lost(args) => lost::run(&client, &args),

@@ -2,7 +2,7 @@
 
 mod contents;
 mod create;
-mod key_copy;
+pub(crate) mod key_copy;
 mod list;
 mod recover;
 mod release;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 use bytes::Bytes;
 use cairn_keys::{CheckValue, MasterKey};
+use cairn_state::keyspace::master_key::MasterKeyRow;
 use cairn_wire::metadata::MasterKeyPlace;
 use cairn_world::{Entropy, lock, read_lock, write_lock};
 
@@ -23,6 +24,14 @@ pub trait KeyStore: std::fmt::Debug + Send + Sync + 'static {
     fn store_check(&self, _check: &CheckValue) -> io::Result<()> {
         Ok(())
     }
+
+    /// Reads the operator's key file again. Returns `None` if the key has not come from a file that can be read twice.
+    ///
+    /// # Errors
+    /// The file is unreadable, or does not contain keys.
+    fn read_given(&self) -> io::Result<Option<MasterKey>> {
+        Ok(None)
+    }
 }
 
 /// A master key and its source.
@@ -32,6 +41,16 @@ pub struct HeldKey {
     pub key: MasterKey,
     /// Whether an operator provides the key at each start, here or on another member. Such a key is not stored.
     pub is_given: bool,
+}
+
+impl HeldKey {
+    /// Arranges the keys as the metadata has recorded them. Returns `None` if the active key is not among them.
+    pub(crate) fn resolve(&self, row: &MasterKeyRow) -> Option<Self> {
+        Some(Self {
+            key: self.key.resolve(&row.check, &row.predecessors)?,
+            is_given: self.is_given,
+        })
+    }
 }
 
 /// Where a process finds the master key at its start. It tells whether the key survives the loss of the data disks.
@@ -68,15 +87,30 @@ pub(crate) enum TakeError {
     Io(#[from] io::Error),
 }
 
+/// Why a voter cannot take part in a rotation.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ConfirmError {
+    #[error("it was started without the master key: restart it with --master-key-file")]
+    InMemory,
+    #[error(
+        "its key file lacks the current master key, so it could not start again: put that key back, and add the new key as another line"
+    )]
+    LacksActiveKey,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
 /// The master key of a process, once it has one.
 #[derive(Debug)]
 pub struct Keys {
     held: RwLock<Option<HeldKey>>,
-    /// Whether an operator has given a key to this process. It is never replaced.
+    /// Whether an operator has given a key to this process. No other member replaces it.
     is_fixed: bool,
     location: KeyLocation,
     /// The term of the newest leader that has sent its key. Locked while the key changes.
     changing: Mutex<u64>,
+    /// The check value that was last passed to the store.
+    noted: Mutex<Option<CheckValue>>,
     store: Box<dyn KeyStore>,
     entropy: Arc<dyn Entropy>,
 }
@@ -90,6 +124,7 @@ impl Keys {
             held: RwLock::new(held),
             location: KeyLocation::default(),
             changing: Mutex::default(),
+            noted: Mutex::default(),
             store,
             entropy,
         }
@@ -117,8 +152,14 @@ impl Keys {
         self.is_fixed
     }
 
+    /// Whether this check value was the last one to be noted.
+    pub(crate) fn has_noted(&self, check: &CheckValue) -> bool {
+        lock(&self.noted).as_ref() == Some(check)
+    }
+
     /// Notes the check value that the metadata has recorded. May block.
     pub(crate) fn note_check(&self, check: &CheckValue) {
+        *lock(&self.noted) = Some(*check);
         if let Err(error) = self.store.store_check(check) {
             tracing::warn!(%error, "the check value of the master key could not be written, so `cairn doctor` cannot compare the key");
         }
@@ -156,7 +197,7 @@ impl Keys {
     /// while no other key can be taken. May block.
     pub(crate) fn take(
         &self,
-        offered: HeldKey,
+        mut offered: HeldKey,
         term: u64,
         known: impl FnOnce() -> io::Result<Known>,
     ) -> Result<(), TakeError> {
@@ -165,19 +206,23 @@ impl Keys {
         if term < known.term.max(*newest) {
             return Err(TakeError::Outdated);
         }
-        if (known.check).is_some_and(|check| !offered.key.fits(&check)) {
+        let fits = |held: &HeldKey| (known.check.as_ref()).is_none_or(|check| held.key.fits(check));
+        if !fits(&offered) {
             return Err(TakeError::Foreign);
         }
         *newest = term;
-        match self.held() {
-            // A key that this member has in memory only is stored as soon as another member has stored it.
-            Some(held)
-                if held.key == offered.key
-                    && (self.is_fixed || offered.is_given || !held.is_given) =>
-            {
-                return Ok(());
+        match self.held().filter(|held| held.key.overlaps(&offered.key)) {
+            Some(_) if self.is_fixed => return Ok(()),
+            None if self.is_fixed => return Err(TakeError::Other),
+            // A leader may lack a key that a former leader has prepared, so no key is ever dropped.
+            Some(held) if held.is_given == offered.is_given => {
+                offered.key = held.key.with(&offered.key);
+                if offered == held {
+                    return Ok(());
+                }
             }
-            Some(_) if self.is_fixed => return Err(TakeError::Other),
+            Some(held) if offered.is_given && fits(&held) => return Ok(()),
+            // A key that this member has in memory only is stored as soon as another member has stored it.
             _ => {}
         }
         if !offered.is_given {
@@ -185,6 +230,32 @@ impl Keys {
         }
         self.hold(offered);
         Ok(())
+    }
+
+    /// Returns the keys that the next start of this process finds without the help of another member. `check` is the
+    /// recorded check value. May block.
+    pub(crate) fn confirm(&self, check: &[u8]) -> Result<HeldKey, ConfirmError> {
+        let _one = self.changing();
+        let held = self.held().filter(|held| self.is_fixed || !held.is_given);
+        let mut held = held.ok_or(ConfirmError::InMemory)?;
+        if !self.is_fixed {
+            self.store.store(&held.key)?;
+        } else if let Some(key) = self.store.read_given()? {
+            held.key = key.activate(check).ok_or(ConfirmError::LacksActiveKey)?;
+            self.hold(held.clone());
+        }
+        Ok(held)
+    }
+
+    /// Generates a key that waits for a rotation, and stores it behind the other keys. May block.
+    pub(crate) fn add_generated(&self) -> io::Result<HeldKey> {
+        let _one = self.changing();
+        let held = self.held().filter(|held| !held.is_given);
+        let mut held = held.ok_or_else(|| io::Error::other("this node stores no master key"))?;
+        held.key = held.key.with(&MasterKey::generate(self.entropy()));
+        self.store.store(&held.key)?;
+        self.hold(held.clone());
+        Ok(held)
     }
 }
 
@@ -261,6 +332,29 @@ mod tests {
         take(&keys, held(2, false), 2).unwrap();
         assert_eq!(*stored.0.lock().unwrap(), [held(2, false).key]);
         assert_eq!(keys.held(), Some(held(2, false)));
+    }
+
+    #[test]
+    fn a_prepared_key_is_kept_when_the_next_leader_lacks_it() {
+        let (keys, stored) = keys(Some(held(1, false)));
+        let prepared = keys.add_generated().unwrap();
+        take(&keys, held(1, false), 1).unwrap();
+        assert_eq!(keys.held(), Some(prepared.clone()));
+        let mut other = held(1, false);
+        other.key = other.key.with(&held(2, false).key);
+        take(&keys, other.clone(), 2).unwrap();
+        let united = prepared.key.with(&other.key);
+        assert_eq!(*stored.0.lock().unwrap(), [prepared.key, united]);
+    }
+
+    #[test]
+    fn a_key_from_another_member_is_not_confirmed_unless_it_is_stored() {
+        let (keys, _) = keys(None);
+        let check = held(1, true).key.check_value();
+        take(&keys, held(1, true), 1).unwrap();
+        assert!(matches!(keys.confirm(&check), Err(ConfirmError::InMemory)));
+        take(&keys, held(1, false), 1).unwrap();
+        assert_eq!(keys.confirm(&check).unwrap(), held(1, false));
     }
 
     #[test]

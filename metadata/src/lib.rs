@@ -13,7 +13,9 @@
 mod backup;
 mod builds;
 mod dating;
+mod deletions;
 mod health;
+mod key_rotation;
 pub mod keys;
 mod older_gateways;
 pub mod planner;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_keys::MasterKey;
 use cairn_maintenance::replica::Replica as _;
 use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
 use cairn_rpc::MetadataError;
@@ -22,9 +21,7 @@ use crate::service::Metadata;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The process has another key than the cluster.
-    #[error(
-        "this is not the master key of this store: start with the key that the store was created with"
-    )]
+    #[error("this is not the master key of this store: start with its newest key file")]
     Other,
     /// The process has no key, and no other process can have it.
     #[error(
@@ -80,6 +77,16 @@ impl Metadata {
         let is_fixed = keys.is_some_and(|keys| keys.is_fixed());
         match keys.and_then(|keys| keys.held()) {
             Some(held) if held.key.fits(&row.check) => Ok(()),
+            // A server that was no voter during a rotation has not read its key file again.
+            Some(_)
+                if is_fixed
+                    && keys.is_some_and(|keys| {
+                        keys.confirm(&row.check)
+                            .is_ok_and(|held| held.key.fits(&row.check))
+                    }) =>
+            {
+                Ok(())
+            }
             // A cluster replaces a key that was not given to this process and never used.
             Some(_) if is_fixed || is_alone => Err(KeyError::Other),
             None if is_alone => Err(KeyError::Missing),
@@ -127,12 +134,14 @@ impl Metadata {
     pub(crate) fn master_key(&self) -> Result<MasterKeyAnswer, MetadataError> {
         let row = query::master_key_row(self.host().stale_view().as_ref()).map_err(store_error)?;
         let held = self.keys().and_then(|keys| keys.held());
-        let fits = |key: &MasterKey| row.is_some_and(|row| key.fits(&row.check));
-        match held.filter(|held| fits(&held.key)).zip(self.keys()) {
+        let held = held.zip(row).and_then(|(held, row)| held.resolve(&row));
+        match held.zip(self.keys()) {
             Some((held, keys)) => Ok(MasterKeyAnswer {
                 key: Bytes::copy_from_slice(held.key.as_bytes()),
+                ring: held.key.ring_bytes().into(),
                 place: keys.location().place.into(),
                 file: keys.location().file.clone(),
+                obstacle: String::new(),
             }),
             None => Err(MetadataError::Unavailable(
                 "this node does not have the master key yet".to_owned(),

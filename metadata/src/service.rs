@@ -36,6 +36,7 @@ use cairn_world::{Clock, ErrorMessage, HealthBoard, TaskBoard, buggify, is_short
 use crate::backup::Backups;
 use crate::builds::RunningBuilds;
 use crate::dating::{ClockWatch, StampDecision};
+use crate::deletions::DeletionWatch;
 use crate::health::HealthReports;
 use crate::journal::LogPosition;
 use crate::keys::Keys;
@@ -68,11 +69,17 @@ impl StateMachine for Machine {
     fn apply(&mut self, view: &dyn View, entries: &[Committed]) -> Result<Applied, ApplyError> {
         let payloads: Vec<Bytes> = entries.iter().map(|entry| entry.payload.clone()).collect();
         let mut entries = Vec::with_capacity(payloads.len());
+        let mut deletions = DeletionWatch::new(view);
         let changes = apply::apply_merged(view, &payloads, &mut |changes, reply| {
+            deletions.see(changes);
             entries.push(AppliedEntry::new(changes, reply.to_bytes()));
         });
         let changes = changes.map_err(|error| ApplyError(ErrorMessage::of(&error)))?;
-        Ok(Applied { changes, entries })
+        Ok(Applied {
+            has_deleted: deletions.has_deleted(&changes),
+            changes,
+            entries,
+        })
     }
 
     fn level(&self) -> u32 {
@@ -191,6 +198,11 @@ impl Metadata {
         self
     }
 
+    /// The health of this process, if the answers about the status include it.
+    pub(crate) fn health_board(&self) -> Option<&HealthBoard> {
+        self.health_reports.own_board()
+    }
+
     /// The addresses of the members that are reported as slow, each with the number of processes that report it.
     #[must_use]
     pub fn slow_members(&self) -> std::collections::BTreeMap<String, usize> {
@@ -288,7 +300,10 @@ impl Metadata {
             let view = self.host.stale_view();
             let nodes = members_in(view.as_ref())?.nodes;
             let row = nodes.iter().find(|row| row.node == node.0);
+            let voters = self.host.members().voters;
+            let has_lost_vote = !voters.is_empty() && voters.iter().all(|one| one.id != node.0);
             Some(History {
+                is_removed: row.is_none() && has_lost_vote,
                 generation: query::cluster_row(view.as_ref()).ok()??.generation,
                 keeps_metadata: row.is_some_and(|row| {
                     row.roles & cairn_wire::metadata::Role::Metadata as u32 != 0
@@ -310,7 +325,7 @@ impl Metadata {
         }
     }
 
-    fn not_leader(&self) -> MetadataError {
+    pub(crate) fn not_leader(&self) -> MetadataError {
         let metrics = self.host.metrics();
         MetadataError::NotLeader {
             leader: metrics.leader.filter(|leader| *leader != metrics.node_id),
@@ -535,8 +550,9 @@ impl MetadataService for Metadata {
         if buggify("query-unavailable") {
             return Err(not_now());
         }
-        if let Some(Asked::GetMasterKey(_)) = query.query {
-            let answer = Some(Kind::MasterKey(self.master_key()?));
+        if let Some(Asked::GetMasterKey(asked)) = query.query {
+            let answer = Box::pin(self.read_master_key(asked.read())).await?;
+            let answer = Some(Kind::MasterKey(answer));
             return Ok(Answer { answer });
         }
         let view = self.view_for(query.query.as_ref()).await?;

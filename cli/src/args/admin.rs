@@ -39,6 +39,16 @@ pub(crate) enum AdminCommand {
     /// Manage the KMS keys that encrypt objects
     #[command(subcommand)]
     KmsKey(KmsKeysCommand),
+    /// Replace the master key while the store serves. Every voter must have the new key as another line of its key file
+    RotateMasterKey {
+        /// Only check that every voter has the new key. A store that keeps its own key generates the new key first
+        #[arg(long, conflicts_with = "key_copy")]
+        prepare: bool,
+        /// Prove that the key file has a copy with the new key outside the store's disks, which a generated key needs. `-`
+        /// reads the copy from standard input. The key is not sent
+        #[arg(long, value_name = "FILE")]
+        key_copy: Option<PathBuf>,
+    },
     /// Manage the groups of an account
     #[command(subcommand)]
     Group(GroupCommand),
@@ -121,6 +131,11 @@ pub(crate) enum AdminCommand {
         #[command(flatten)]
         sizes: SizeArgs,
     },
+    /// Erase deleted data from the disks of all members now, and list what can still hold it
+    ///
+    /// Waits for garbage collection, and then rewrites the metadata at full speed. Shortens no retention. Exits with 1 if a
+    /// member is offline; that member catches up when it returns
+    Purge,
     /// Show data redundancy and the progress of repair and rebalancing, or throttle them
     Repair(RepairArgs),
     /// List the objects whose data is lost, in all buckets. Exits with 1 if there are any

@@ -86,12 +86,12 @@ const COMMANDS: &[(&str, &str, &[Feature])] = &[
     ("site", "join", BULK_JOB),
     (
         "admin",
-        "import-iam backup cluster space repair lost trace",
+        "import-iam backup cluster space purge repair lost trace",
         CALL,
     ),
     ("admin", "import", JOB),
     ("admin omission", "list accept", CALL),
-    ("admin", "apply", CALL),
+    ("admin", "apply rotate-master-key", CALL),
     ("admin user", "add list show usage quota remove", CALL),
     (
         "admin key",

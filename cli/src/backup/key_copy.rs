@@ -9,7 +9,7 @@ use cairn_api::shell_word;
 use cairn_archive::Target;
 use cairn_dirs::{key_location, master_key};
 use cairn_host::text;
-use cairn_keys::MasterKey;
+use cairn_keys::{KEY_TEXT_LEN_MAX, MasterKey};
 
 use crate::Fatal;
 use crate::args::backup::fatal;
@@ -54,6 +54,17 @@ pub(super) fn proof(
     let Some(named) = writing.key_copy.as_deref() else {
         return Ok(None);
     };
+    let target = Target::parse(target).map_err(fatal)?;
+    proof_from(client, named, args.store.dir.as_deref(), Some(&target)).map(Some)
+}
+
+/// Returns the proof for the last key in the copy `named`. `dir` is a data directory that the command names.
+pub(crate) fn proof_from(
+    client: &Client,
+    named: &Path,
+    dir: Option<&Path>,
+    target: Option<&Target>,
+) -> Result<String, Fatal> {
     // Standard input may be redirected from a file, whose place matters too.
     let file = if named == Path::new("-") {
         Path::new("/dev/stdin")
@@ -67,21 +78,20 @@ pub(super) fn proof(
     };
     let key = MasterKey::parse(&text);
     let key = key.map_err(|_| Fatal::new(named.display(), "it does not contain a master key"))?;
-    let target = Target::parse(target).map_err(fatal)?;
-    let dirs = local_data_dirs(client, args.store.dir.as_deref());
-    if let Some(place) = unsafe_place(file, &dirs, &target) {
+    let dirs = local_data_dirs(client, dir);
+    if let Some(place) = unsafe_place(file, &dirs, target) {
         let advice = "Copy the key to another disk or machine. For a password manager, pipe the key into `--key-copy -`";
         return Err(Fatal::new(
             format_args!("--key-copy {}", named.display()),
             format_args!("{}. {advice}", place.reason()),
         ));
     }
-    Ok(Some(hex::encode(key.proof_of_copy())))
+    Ok(hex::encode(key.proof_of_copy()))
 }
 
 fn standard_input() -> Result<String, Fatal> {
     // Any longer text is refused as a key anyway.
-    let input = std::io::Read::take(std::io::stdin(), 4_096);
+    let input = std::io::Read::take(std::io::stdin(), KEY_TEXT_LEN_MAX as u64 + 1);
     std::io::read_to_string(input).map_err(|error| Fatal::new("standard input", error))
 }
 
@@ -100,7 +110,11 @@ fn local_data_dirs(client: &Client, named: Option<&Path>) -> Vec<PathBuf> {
 }
 
 /// A pipe has no place, so it is always accepted.
-fn unsafe_place(file: &Path, data_dirs: &[PathBuf], target: &Target) -> Option<UnsafePlace> {
+fn unsafe_place(
+    file: &Path,
+    data_dirs: &[PathBuf],
+    target: Option<&Target>,
+) -> Option<UnsafePlace> {
     let real = file.canonicalize().ok()?;
     let copy = real.metadata().ok().filter(std::fs::Metadata::is_file)?;
     let is_original = |dir: &PathBuf| {
@@ -108,11 +122,11 @@ fn unsafe_place(file: &Path, data_dirs: &[PathBuf], target: &Target) -> Option<U
         original.is_ok_and(|original| (original.dev(), original.ino()) == (copy.dev(), copy.ino()))
     };
     let (target_dir, target_device) = match target {
-        Target::Directory(path) => {
+        Some(Target::Directory(path)) => {
             let existing = path.ancestors().find_map(|part| part.metadata().ok());
             (path.canonicalize().ok(), existing.map(|found| found.dev()))
         }
-        Target::Bucket(_) => (None, None),
+        Some(Target::Bucket(_)) | None => (None, None),
     };
     // If the target is on that file system too, the copy lasts as long as the backups do.
     let is_lost_before_target = key_location::devices_of(data_dirs).contains(&copy.dev())
@@ -172,7 +186,7 @@ mod tests {
             ("copy", &beside, None),
             ("/proc/version", &bucket, None),
         ] {
-            let found = unsafe_place(&path(file), &[path("data")], target);
+            let found = unsafe_place(&path(file), &[path("data")], Some(target));
             assert_eq!(found, expected, "{file}");
         }
     }

@@ -8,7 +8,7 @@ use super::encoding::key_kind;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MasterKeyKey;
 
-/// What the metadata knows about the master key. It never contains the key.
+/// What the metadata knows about the master key. It never contains the active key.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct MasterKeyRow {
     /// The check value of the key (16 bytes).
@@ -21,6 +21,9 @@ pub struct MasterKeyRow {
     /// the voters then still contain them, until each voter has replaced its files.
     #[prost(bool, tag = "3")]
     pub had_clear_text: bool,
+    /// The keys that were active before, encrypted with the active key.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub predecessors: Bytes,
 }
 
 key_kind!(0x09: MasterKeyKey => MasterKeyRow);

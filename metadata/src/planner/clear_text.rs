@@ -9,14 +9,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_keys::CheckValue;
 use cairn_maintenance::replica::Replica as _;
-use cairn_state::keyspace::KeyKind as _;
-use cairn_state::keyspace::user::UserKey;
 use cairn_state::query;
 use cairn_wire::Codec as _;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Entry, SealSecrets};
 use tokio::sync::watch;
 
+use crate::raft::Renewal;
 use crate::service::{GROUP, Metadata};
 
 /// How often the member looks whether its files have to be replaced.
@@ -26,13 +25,13 @@ const RETRY: Duration = Duration::from_secs(60);
 
 /// Replaces the files once it is necessary. Ends when `stop` turns true.
 pub(super) async fn run(metadata: &Arc<Metadata>, mut stop: watch::Receiver<bool>) {
-    let (mut pause, mut is_noted) = (EVERY, false);
+    let mut pause = EVERY;
     loop {
         tokio::select! {
             () = metadata.clock().next_round(pause) => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
-        is_noted = is_noted || note_check(metadata).await;
+        note_check(metadata).await;
         pause = if is_due(metadata) {
             remove(metadata).await
         } else {
@@ -41,19 +40,22 @@ pub(super) async fn run(metadata: &Arc<Metadata>, mut stop: watch::Receiver<bool
     }
 }
 
-/// Notes the check value of the master key once it is recorded. Returns whether it is.
-pub(super) async fn note_check(metadata: &Metadata) -> bool {
+/// Notes the check value of the master key once it is recorded, and after each rotation.
+pub(super) async fn note_check(metadata: &Metadata) {
     let row = query::master_key_row(metadata.host().stale_view().as_ref());
     let check = row.ok().flatten().map(|row| row.check);
     let check = check.and_then(|check| CheckValue::try_from(check.as_ref()).ok());
     let (Some(check), Some(keys)) = (check, metadata.keys().cloned()) else {
-        return false;
+        return;
     };
+    if keys.has_noted(&check) {
+        return;
+    }
     let note = move || {
         keys.note_check(&check);
         Ok(())
     };
-    metadata.host().blocking(note).await.is_ok()
+    drop(metadata.host().blocking(note).await);
 }
 
 /// Whether the files may contain secret keys that the rows do not have in clear text any more.
@@ -70,7 +72,11 @@ async fn remove(metadata: &Metadata) -> Duration {
     metadata.no_secrets_under_way().await;
     let status = metadata.tasks().task("clear-text-removal");
     status.begin();
-    let renewed = metadata.host().renew_files(UserKey::PREFIX, spare()).await;
+    let pace = Arc::default();
+    let renewed = metadata
+        .host()
+        .renew_files(Renewal::ClearText, &pace, spare());
+    let renewed = renewed.await;
     status.end_with(&renewed);
     match renewed {
         Ok(()) => {
@@ -87,7 +93,7 @@ async fn remove(metadata: &Metadata) -> Duration {
 }
 
 /// An entry that changes nothing.
-fn spare() -> Bytes {
+pub(super) fn spare() -> Bytes {
     let entry = Entry {
         group: GROUP,
         command: Some(Command::SealSecrets(SealSecrets::default())),

@@ -22,7 +22,7 @@ pub(super) async fn give(
 ) -> Result<(), StepError> {
     let host = metadata.host();
     let why = match host.exchange_key(member, Some(held), vote).await {
-        Ok(Some(theirs)) if theirs.key == held.key => {
+        Ok(Some(theirs)) if theirs.key.fits(&held.key.check_value()) => {
             // The member has stored the key, so this one must not have it in memory only.
             if held.is_given
                 && !theirs.is_given
@@ -55,7 +55,7 @@ pub(super) async fn prepare(metadata: &Metadata, step: &Step) -> Result<(), Step
     let Some(row) = metadata.master_key_row().await? else {
         return Ok(());
     };
-    let Some(held) = keys.held().filter(|held| held.key.fits(&row.check)) else {
+    let Some(held) = keys.held().and_then(|held| held.resolve(&row)) else {
         let why = "this node does not have the master key yet";
         return Err(StepError::Failed(why.to_owned()));
     };

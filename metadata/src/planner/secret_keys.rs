@@ -163,12 +163,12 @@ impl SecretKeys {
         let Some(row) = recorded else {
             return self.first_key(keys, vote).await;
         };
-        let fits = |held: &HeldKey| held.key.fits(&row.check);
-        if let Some(held) = keys.held().filter(fits) {
+        let resolve = |held: HeldKey| held.resolve(row);
+        if let Some(held) = keys.held().and_then(resolve) {
             return Ok(held);
         }
         let (others, _) = self.keys_of_others(vote).await;
-        let Some(found) = others.into_iter().find(fits) else {
+        let Some(found) = others.into_iter().find_map(resolve) else {
             let why = "no metadata node that can be reached has the master key: start one with --master-key-file";
             return Err(StepError::NeedsOperator(why.to_owned()));
         };

@@ -43,6 +43,10 @@ fn write(key: Option<&HeldKey>) -> MasterKeyMessage {
         vote: None,
         key: bytes.unwrap_or_default(),
         is_given: key.is_some_and(|held| held.is_given),
+        ring: key
+            .map(|held| held.key.ring_bytes().into())
+            .unwrap_or_default(),
+        confirms: false,
     }
 }
 
@@ -50,7 +54,7 @@ fn read(message: &MasterKeyMessage) -> Result<Option<HeldKey>, Malformed> {
     if message.key.is_empty() {
         return Ok(None);
     }
-    let key = MasterKey::from_bytes(&message.key);
+    let key = MasterKey::from_message(&message.key, &message.ring);
     Ok(Some(HeldKey {
         key: key.ok_or(Malformed("a master key of a wrong length"))?,
         is_given: message.is_given,
@@ -90,10 +94,39 @@ impl RaftHost {
         key: Option<&HeldKey>,
         vote: LeaderVote,
     ) -> Result<Option<HeldKey>, TransportError> {
+        self.ask_for_key(member, write(key), vote).await
+    }
+
+    /// Returns the keys that the next start of `member` finds. Only the leader gets an answer.
+    pub(crate) async fn confirm_key_of(
+        &self,
+        member: &Member,
+        vote: LeaderVote,
+    ) -> Result<Option<HeldKey>, TransportError> {
         let message = MasterKeyMessage {
-            vote: Some(messages::write_vote(&vote.0)),
-            ..write(key)
+            confirms: true,
+            ..write(None)
         };
+        self.ask_for_key(member, message, vote).await
+    }
+
+    /// Returns the keys that the next start of this member finds.
+    pub(crate) async fn confirm_key(&self) -> io::Result<HeldKey> {
+        let keys = self.inner.keys.get().cloned();
+        let keys = keys.ok_or_else(|| io::Error::other("this member keeps no master key"))?;
+        let check = known(&self.inner.journal, &self.inner.stores)?.check;
+        let check = check.ok_or_else(|| io::Error::other("it has not caught up yet"))?;
+        self.blocking(move || keys.confirm(&check).map_err(io::Error::other))
+            .await
+    }
+
+    async fn ask_for_key(
+        &self,
+        member: &Member,
+        mut message: MasterKeyMessage,
+        vote: LeaderVote,
+    ) -> Result<Option<HeldKey>, TransportError> {
+        message.vote = Some(messages::write_vote(&vote.0));
         match self
             .inner
             .peers
@@ -118,6 +151,10 @@ impl RaftHost {
         let known = self.inner.journal.state().vote;
         if known.is_some_and(|known| known.term > vote.term()) {
             return Err(failed("there is a newer leader"));
+        }
+        if message.confirms {
+            let confirmed = self.confirm_key().await.map_err(failed)?;
+            return Ok(Answer::MasterKey(write(Some(&confirmed))));
         }
         if let Some(offered) = offered {
             self.keep_key(offered, vote).await.map_err(failed)?;

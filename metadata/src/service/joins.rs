@@ -59,7 +59,8 @@ impl Metadata {
         node_key: &[u8],
         proof: &[u8],
     ) -> Result<bool, MetadataError> {
-        let key = MasterKey::from_bytes(&self.master_key()?.key);
+        let answer = self.master_key()?;
+        let key = MasterKey::from_message(&answer.key, &answer.ring);
         Ok(key.is_some_and(|key| key.is_proven(node_key, proof)))
     }
 }

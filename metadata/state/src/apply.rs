@@ -39,6 +39,7 @@ use crate::sites::{self, hooks};
 mod accounts;
 mod adoptions;
 pub(crate) mod annotations;
+pub(crate) mod audit_events;
 pub(crate) mod bucket_snapshots;
 pub(crate) mod buckets;
 pub(crate) mod changes;
@@ -61,6 +62,7 @@ mod garbage;
 pub(crate) mod generation;
 pub(crate) mod imports;
 mod jobs;
+pub(crate) mod join_tokens;
 mod leases;
 mod lifecycle;
 pub(crate) mod locks;
@@ -327,6 +329,7 @@ fn carry_out(
         Command::PutUser(command) => users::put(txn, context, command),
         Command::RemoveUser(command) => users::remove(txn, context, &command),
         Command::UseMasterKey(command) => secrets::use_master_key(txn, command),
+        Command::RotateMasterKey(command) => secrets::rotate_master_key(txn, context, command),
         Command::SealSecrets(command) => secrets::seal(txn, command),
         Command::ChangeAccount(command) => accounts::change(txn, context, command),
         Command::RecordKeyUse(command) => accounts::record_use(txn, context, command),
@@ -352,6 +355,7 @@ fn carry_out(
         Command::FinishDelete(command) => garbage::finish_delete(txn, context, &command),
         Command::JudgeOrphans(command) => garbage::judge_orphans(txn, context, &command),
         Command::PutJoinToken(command) => nodes::put_token(txn, context, &command),
+        Command::RevokeJoinTokens(command) => join_tokens::revoke(txn, context, &command),
         Command::RegisterNode(command) => nodes::register(txn, context, command),
         Command::MoveNode(command) => nodes::relocate(txn, command),
         Command::AddDisks(command) => nodes::add_disks(txn, context, command),

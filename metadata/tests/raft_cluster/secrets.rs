@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 
-const SECRET: &str = "a secret that was stored in clear text";
+pub(crate) const SECRET: &str = "a secret that was stored in clear text";
 
 /// Records the stored key.
 #[derive(Clone, Debug, Default)]
@@ -42,7 +42,7 @@ fn alice(secret_key: &str) -> Command {
 }
 
 /// The files of the journal and of snapshots that contain the secret.
-fn files_with_secret(disk: &SimDisk) -> Vec<String> {
+pub(crate) fn files_with_secret(disk: &SimDisk) -> Vec<String> {
     let in_folder = |folder: &str| {
         let files = disk.list(folder).unwrap_or_default().into_iter();
         files.map(move |file| format!("{folder}/{file}")).collect()
@@ -103,7 +103,7 @@ fn given(byte: u8) -> HeldKey {
 }
 
 async fn master_key(metadata: &Metadata) -> Result<Vec<u8>, MetadataError> {
-    let query = Some(Asked::GetMasterKey(GetMasterKey {}));
+    let query = Some(Asked::GetMasterKey(GetMasterKey::default()));
     match metadata.query(Query { query }).await?.answer {
         Some(Kind::MasterKey(answer)) => Ok(answer.key.to_vec()),
         other => panic!("{other:?}"),

@@ -4,7 +4,7 @@
 //! its data directories:
 //!
 //! ```text
-//!   DIR/master-key          the generated key                                                      0600
+//!   DIR/master-key          the generated keys, one per line, the oldest first                     0600
 //!       master-key-check    the check value of the cluster's key, for `cairn doctor` and `cairn restore`
 //! ```
 
@@ -50,15 +50,20 @@ pub fn given(file: Option<&Path>) -> Result<Option<MasterKey>, Fatal> {
     }
 }
 
-/// Like [`given`], for the store in `dirs`. If that has a key already, the error must not suggest a new one.
+/// Like [`given`], for the store in `dirs`, whose check value selects the active key. If the store has a key already, the
+/// error must not suggest a new one.
 pub fn given_for(file: Option<&Path>, dirs: &[PathBuf]) -> Result<Option<MasterKey>, Fatal> {
-    given(file).map_err(|error| {
+    let key = given(file).map_err(|error| {
         if dirs.iter().any(|dir| is_used(dir)) {
             Fatal::from_text(format!("{error}. {}", way_out(dirs)))
         } else {
             error
         }
-    })
+    })?;
+    Ok(key.map(|key| {
+        let mut checks = dirs.iter().filter_map(|dir| check_of(dir));
+        checks.find_map(|check| key.activate(&check)).unwrap_or(key)
+    }))
 }
 
 /// The error of a process that does not have the master key of the store in the data directories `dirs`.
@@ -146,14 +151,19 @@ pub fn read(dir: &Path) -> Result<Option<MasterKey>, Fatal> {
     })
 }
 
-/// Writes the key to a data directory, where the next start finds it.
+/// Writes the key to a data directory, where the next start finds it. Other keys of the same store stay in the file.
 ///
 /// # Errors
 /// A file that cannot be written.
 pub fn write(dir: &Path, key: &MasterKey) -> Result<(), Fatal> {
-    if read(dir).is_err() {
-        files::keep_damaged(&dir.join(FILE));
-    }
+    let key = match read(dir) {
+        Ok(Some(own)) if own.overlaps(key) => own.with(key),
+        Ok(_) => key.clone(),
+        Err(_) => {
+            files::keep_damaged(&dir.join(FILE));
+            key.clone()
+        }
+    };
     let written = files::replace(&dir.join(FILE), key.to_text().as_bytes(), files::SECRET);
     written.map_err(|error| Fatal::new(dir.join(FILE).display(), error))
 }
@@ -218,6 +228,8 @@ pub struct KeyDirs {
     /// The directories with their places in the list of the caller.
     all: Vec<(usize, PathBuf)>,
     has_copy: Box<dyn Fn(usize) -> bool + Send + Sync>,
+    /// The operator's key file.
+    given_file: Option<PathBuf>,
 }
 
 impl std::fmt::Debug for KeyDirs {
@@ -241,6 +253,16 @@ impl KeyDirs {
         Self {
             all,
             has_copy: Box::new(has_copy),
+            given_file: None,
+        }
+    }
+
+    /// Names the operator's key file, which is read again before a rotation.
+    #[must_use]
+    pub fn with_given_file(self, file: Option<&Path>) -> Self {
+        Self {
+            given_file: file.map(Path::to_owned),
+            ..self
         }
     }
 
@@ -255,6 +277,15 @@ impl KeyStore for KeyDirs {
     fn store(&self, key: &MasterKey) -> io::Result<()> {
         let mut dirs = self.with_metadata();
         dirs.try_for_each(|dir| write(dir, key).map_err(io::Error::other))
+    }
+
+    fn read_given(&self) -> io::Result<Option<MasterKey>> {
+        // A pipe can be read only once.
+        let is_pipe = |file: &&Path| file.metadata().is_ok_and(|found| !found.is_file());
+        match self.given_file.as_deref().filter(|file| !is_pipe(file)) {
+            Some(file) => given(Some(file)).map_err(io::Error::other),
+            None => Ok(None),
+        }
     }
 
     fn store_check(&self, check: &CheckValue) -> io::Result<()> {
@@ -310,11 +341,14 @@ fn kept(dirs: &KeyDirs, recorded: Option<&[u8]>) -> Option<HeldKey> {
     };
     let right = found.iter().find(is_right);
     let (_, key) = right.or_else(|| found.first())?;
+    // A kill, or the absence of a directory, can leave a new key in only some of the files.
+    let related = found.iter().filter(|(_, other)| other.overlaps(key));
+    let key = &related.fold(key.clone(), |united, (_, other)| united.with(other));
     // A key that the metadata refuses is not copied.
     let is_wrong = recorded.is_some() && right.is_none();
     for dir in dirs.with_metadata().filter(|_| !is_wrong) {
         let own = found.iter().find(|(other, _)| *other == dir);
-        let is_due = own.is_none_or(|(_, own)| own != key && right.is_some());
+        let is_due = own.is_none_or(|(_, own)| own.with(key) != *own && right.is_some());
         if is_due && let Err(error) = write(dir, key) {
             tracing::warn!(%error, "this directory has no copy of the master key");
         }
@@ -440,6 +474,24 @@ mod tests {
                 damaged
             );
         }
+    }
+
+    #[test]
+    fn a_new_key_that_reached_one_directory_is_copied_and_never_dropped() {
+        let root = tempfile::tempdir().unwrap();
+        let dirs = made(root.path());
+        let copies = KeyDirs::new(dirs.clone(), &dirs[0], |_| true);
+        copies.store(&key(1)).unwrap();
+        copies.store_check(&key(1).check_value()).unwrap();
+        let prepared = key(1).with(&key(2));
+        write(&dirs[2], &prepared).unwrap();
+        assert_eq!(held(None, &dirs, |_| true).unwrap().key, prepared);
+        copies.store(&key(1)).unwrap();
+        for dir in &dirs {
+            assert_eq!(read(dir).unwrap().unwrap().to_text(), prepared.to_text());
+        }
+        let file = dirs[0].join(FILE);
+        assert_eq!(given_for(Some(&file), &dirs).unwrap(), Some(prepared));
     }
 
     /// The only copy of the right key may be in the last directory.

@@ -106,8 +106,8 @@ pub async fn end_sessions(metadata: &dyn MetadataService) -> Result<(), Fatal> {
 
 /// The master key of the cluster.
 pub async fn master_key(metadata: &dyn MetadataService) -> Result<MasterKey, Fatal> {
-    match ask(metadata, Asked::GetMasterKey(GetMasterKey {})).await? {
-        Kind::MasterKey(answer) => MasterKey::from_bytes(&answer.key)
+    match ask(metadata, Asked::GetMasterKey(GetMasterKey::default())).await? {
+        Kind::MasterKey(answer) => MasterKey::from_message(&answer.key, &answer.ring)
             .ok_or_else(|| Fatal::new("metadata", "a master key of a wrong length")),
         _ => Err(Fatal::new("metadata", "an unexpected response")),
     }

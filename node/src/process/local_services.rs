@@ -8,15 +8,16 @@ use cairn_dirs::data_dirs::MetadataDirs;
 use cairn_dirs::fast_dirs::FastDirs;
 use cairn_dirs::identity::Directories;
 use cairn_dirs::key_location::{self, KeySource};
-use cairn_dirs::master_key;
 use cairn_dirs::metadata_keeper::{MetadataKeeper, Voter};
 use cairn_dirs::world::World;
+use cairn_dirs::{dir_probe, erasure, master_key};
 use cairn_keys::MasterKey;
 use cairn_membership::RaftClient;
 use cairn_metadata::raft::RaftHost;
 use cairn_metadata::{Metadata, recorded_check};
 use cairn_storage_node::StorageNode;
 
+use super::removal::Eraser;
 use crate::settings::BuildName;
 
 /// The open disks of a process, and its replica of the metadata if it has one.
@@ -25,6 +26,7 @@ pub(crate) struct LocalServices {
     pub(crate) storage: Arc<StorageNode>,
     pub(crate) metadata: Option<Arc<Metadata>>,
     pub(crate) keeper: Option<Arc<MetadataKeeper>>,
+    pub(crate) eraser: Option<Eraser>,
     /// The calls of the replica. They fail until the process is connected.
     pub(crate) raft: RaftClient,
     pub(crate) budget: ProcessBudget,
@@ -50,6 +52,7 @@ impl LocalServices {
             storage,
             metadata: None,
             keeper: None,
+            eraser: None,
             raft: RaftClient::default(),
             budget,
         }
@@ -79,7 +82,8 @@ impl LocalServices {
         };
         let location = key_location::locate(source, &all_directories.responding().paths);
         let recorded = recorded_check(&host);
-        let keys = master_key::keys(given, place.key_dirs(), recorded.as_deref(), &world.entropy);
+        let key_dirs = place.key_dirs().with_given_file(key_file);
+        let keys = master_key::keys(given, key_dirs, recorded.as_deref(), &world.entropy);
         let keys = Arc::new(keys.with_location(location));
         let keeper = MetadataKeeper::new(voter, &host, place, directories, fast, &keys);
         let metadata = Metadata::new(host, Arc::clone(&world.clock))
@@ -89,6 +93,15 @@ impl LocalServices {
         let metadata = Arc::new(metadata);
         self.metadata = Some(Arc::clone(&metadata));
         self.keeper = Some(Arc::clone(&keeper));
+        let disk_in = |dir: &Path| Some((dir.to_path_buf(), erasure::disk_in(dir)?));
+        let dirs = all_directories.responding().paths;
+        let disks = dir_probe::on_each(&dirs, disk_in, |_| true).into_iter();
+        self.eraser = Some(Eraser {
+            metadata: Arc::clone(&metadata),
+            keeper: Arc::clone(&keeper),
+            disks: disks.flatten().flatten().collect(),
+            key_file: key_file.map(Path::to_path_buf),
+        });
         (metadata, keeper)
     }
 }

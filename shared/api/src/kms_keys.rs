@@ -102,3 +102,37 @@ pub struct KmsKeys {
     /// The keys.
     pub keys: Vec<KmsKey>,
 }
+
+/// Rotates the master key, or prepares its rotation.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MasterKeyChange {
+    /// What happens.
+    pub step: RotationStep,
+    /// Only for `rotate`: the proof that the new key has a copy, as for backups. It is required if the key is in a data directory.
+    #[serde(default)]
+    pub key_proof: Option<String>,
+}
+
+/// A step of the rotation of the master key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RotationStep {
+    /// Checks that every voter has a new key. A store that keeps its own key generates the new key first.
+    Prepare,
+    /// Makes the new key active.
+    Rotate,
+}
+
+/// The master key after a step of its rotation.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct MasterKeyRotation {
+    /// The number of the active key. The first key of a store has the number 1.
+    pub active_key: usize,
+    /// The key file on the leader, if there is one.
+    pub file: Option<String>,
+    /// Whether a rotation needs the proof of a copy.
+    pub needs_copy: bool,
+    /// The number of KMS keys that got a new version.
+    pub renewed_kms_keys: usize,
+}

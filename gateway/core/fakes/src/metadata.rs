@@ -338,7 +338,12 @@ impl FakeMetadata {
             let place = self.control().key_place;
             let place = place.unwrap_or(wire::MasterKeyPlace::Elsewhere).into();
             let file = "/data/master-key".to_owned();
-            return Kind::MasterKey(wire::MasterKeyAnswer { key, place, file });
+            return Kind::MasterKey(wire::MasterKeyAnswer {
+                key,
+                place,
+                file,
+                ..Default::default()
+            });
         }
         if let Asked::GetBackup(query) = asked {
             return Kind::Backup(backup(query.offset));

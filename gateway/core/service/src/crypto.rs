@@ -18,6 +18,7 @@ mod administration;
 mod inherited;
 mod key_service;
 mod managed_keys;
+mod master_rotation;
 mod new_object;
 mod store_default;
 mod stored_object;

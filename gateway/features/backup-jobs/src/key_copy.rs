@@ -94,7 +94,7 @@ impl Backups {
         let service = &self.service;
         let key = service.identities.master_key().await?;
         let safeguards = service.cluster().read_cluster().await?.safeguards;
-        if safeguards.is_some_and(|recorded| key.fits(&recorded.copied_master_key)) {
+        if safeguards.is_some_and(|recorded| key.active().fits(&recorded.copied_master_key)) {
             return Ok(true);
         }
         let is_proven_in = async |document: &str| -> Result<bool, S3Error> {
@@ -106,7 +106,11 @@ impl Backups {
     }
 
     async fn locate_key(&self) -> Result<MasterKeyAnswer, S3Error> {
-        let answer = self.service.path.metadata.master_key(GetMasterKey {});
+        let answer = self
+            .service
+            .path
+            .metadata
+            .master_key(GetMasterKey::default());
         Ok(answer.await?)
     }
 
@@ -135,7 +139,7 @@ impl Backups {
             // A new cluster may have no key yet, and its status must not wait for one.
             let (metadata, query) = (
                 &self.service.path.metadata,
-                Query::GetMasterKey(GetMasterKey {}),
+                Query::GetMasterKey(GetMasterKey::default()),
             );
             match metadata.ask_once(query, tuning::KEY_LOCATION_WITHIN).await {
                 Some(Answer::MasterKey(answer)) => answer,

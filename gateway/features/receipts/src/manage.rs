@@ -111,7 +111,7 @@ impl Receipts {
         let service = self.service.as_ref();
         let cluster = service.cluster().read_cluster().await?;
         let generation = u16::try_from(cluster.generation).unwrap_or(u16::MAX);
-        let log = LogRecord::new(service, generation, &target.name);
+        let log = LogRecord::new(service, generation, &target.name).await?;
         let position = hex::encode(service.end_of_changes().await?);
         if let Some(closed) = closed {
             let mut row = LogRow {

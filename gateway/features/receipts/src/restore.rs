@@ -93,12 +93,12 @@ impl Receipts {
         }
         let policy = self.policy().await?.policy;
         self.ask_witnesses(&policy, key, &mut previous).await;
+        let log = LogRecord::new(service, generation, &restored.log.to).await?;
         let begin = |row: &mut LogRow| {
             if row.log.id != restored.log.id || row.phase == LogPhase::Closed {
                 return Err(ReceiptError::contended());
             }
-            let log = LogRecord::new(service, generation, &row.log.to);
-            row.begin(log, generation, previous.clone());
+            row.begin(log.clone(), generation, previous.clone());
             Ok(())
         };
         self.change(subject, begin).await
@@ -129,7 +129,7 @@ impl Receipts {
         let signer = row.signer(service, &row.log).await?;
         self.ask_witnesses(policy, signer.verifier(), &mut previous)
             .await;
-        let log = LogRecord::new(service, generation, &row.log.to);
+        let log = LogRecord::new(service, generation, &row.log.to).await?;
         stored
             .change(service, |row| row.begin(log, generation, previous))
             .await

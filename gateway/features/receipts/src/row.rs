@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ReceiptError, random_id, tuning};
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
@@ -109,6 +109,9 @@ pub(crate) struct LogRecord {
     /// The changes before this index have expired, and may be removed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) border: u64,
+    /// The position of the master key from which the log's key is derived.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) key: usize,
 }
 
 /// The head of a log, as the first entry of the next one names it.
@@ -147,13 +150,18 @@ pub(crate) struct ErasureSweep {
 }
 
 impl LogRecord {
-    pub(crate) fn new(service: &Service, generation: u16, to: &str) -> Self {
-        Self {
+    pub(crate) async fn new(
+        service: &Service,
+        generation: u16,
+        to: &str,
+    ) -> Result<Self, ReceiptError> {
+        Ok(Self {
+            key: service.identities.read_master_key().await?.position(),
             id: format!("{generation}-{}", random_id::<6>(service)),
             to: to.to_owned(),
             root: encode_hash(&tree::root(&[])),
             ..Self::default()
-        }
+        })
     }
 
     pub(crate) fn root(&self) -> Result<Hash, ReceiptError> {
@@ -186,7 +194,7 @@ impl LogRow {
         service: &Service,
         log: &LogRecord,
     ) -> Result<Signer, ReceiptError> {
-        let master = service.identities.master_key().await?;
+        let master = service.identities.master_key_at(log.key).await?;
         let origin = self.origin(log);
         Ok(Signer::new(&origin, Purpose::Log, &master.of_log(&origin))?)
     }
@@ -341,6 +349,7 @@ mod tests {
             root: text(44),
             expired: 1 << 32,
             border: 1 << 40,
+            key: 255,
         };
         let mut row = LogRow {
             subject: LogSubject::Bucket(u64::MAX),

@@ -26,6 +26,9 @@ struct KeyRow {
     name: String,
     id: String,
     generation: u16,
+    /// The position of the master key.
+    #[serde(default, skip_serializing_if = "crate::row::is_default")]
+    key: usize,
 }
 
 /// A log that the witness knows. The row stays if the log is removed, so that the same key cannot begin anew.
@@ -85,7 +88,7 @@ impl Witness<'_> {
         let seed = self
             .service
             .identities
-            .master_key()
+            .master_key_at(row.key)
             .await?
             .of_witness(&row.id);
         Signer::new(&row.name, Purpose::Witness, &seed).map_err(ReceiptError::of_request)
@@ -118,7 +121,7 @@ impl Witness<'_> {
         })
     }
 
-    /// Draws a key, unless the witness has one with this name that may sign.
+    /// Draws a key, unless the witness has one with this name that may sign, from the active master key.
     ///
     /// # Errors
     /// A key cannot have this name.
@@ -128,13 +131,15 @@ impl Witness<'_> {
             name: new.name.trim().to_owned(),
             id: random_id::<16>(self.service),
             generation: read_generation(self.service).await?,
+            key: self.service.identities.read_master_key().await?.position(),
         };
         // This refuses an invalid name before it is stored.
         self.signer(&row).await?;
         let stored = self.service.documents.read::<KeyRow>(KEY).await?;
         let mut stored = stored.unwrap_or_else(|| StoredDocument::absent(KEY));
         let known = &stored.document;
-        let is_same = known.name == row.name && known.generation == row.generation;
+        let is_same =
+            (&known.name, known.generation, known.key) == (&row.name, row.generation, row.key);
         if is_same || self.service.documents.replace(&mut stored, row).await? {
             self.report().await
         } else {

@@ -14,9 +14,7 @@ use cairn_wire::sites::{Inspect, Inspected, Join, MappedProvider, Probe, Welcome
 use crate::members::{self, SiteMembers};
 use crate::position::vector;
 use crate::secrets::SiteKeys;
-use crate::{
-    Exchange, SiteError, documents, floor, join_check, local_options, membership, token, tuning,
-};
+use crate::{Exchange, SiteError, floor, join_check, local_options, membership, token};
 
 const NOT_REMOVED: &str = "the joining cluster is a site already, or its directory is the copy of one; a site can return only after `cairn site remove`";
 
@@ -48,6 +46,11 @@ impl SiteMembers {
                 return refuse(NOT_REMOVED);
             }
         }
+        // The store has left, and has then rotated its master key.
+        let former = join.former_keys.iter().find_map(|key| self.with_key(key));
+        if let Some(known) = former.filter(|_| self.with_key(&row.public_key).is_none()) {
+            self.check_former_member(row, known)?;
+        }
         if all.iter().any(|other| other.token == row.token) {
             return refuse("the token has been used");
         }
@@ -57,7 +60,7 @@ impl SiteMembers {
         {
             return refuse("another site has this name");
         }
-        let was_member = self.with_key(&row.public_key).is_some();
+        let was_member = self.with_key(&row.public_key).or(former).is_some();
         if join.has_data && !was_member && self.has_number_of(row, join) {
             return refuse(
                 "the joining store has data of one of these sites, or the same site number; import it instead",
@@ -94,15 +97,16 @@ impl SiteMembers {
         Ok(())
     }
 
-    /// Returns the site numbers of these sites, without those of the members with a key. Returns `None` if no member has it.
-    fn numbers_apart_from(&self, key: &[u8]) -> Option<Vector> {
+    /// Returns the site numbers of these sites, without those of the removed members with the present or a former key of a
+    /// store. Returns `None` if there is no such member.
+    fn numbers_apart_from(&self, key: &[u8], former_keys: &[Bytes]) -> Option<Vector> {
         let (mut all, mut own) = (vector(&self.progress.vector), None::<Vector>);
         for peer in &self.progress.peers {
             all.join(&vector(&peer.positions));
         }
         for row in &self.answer.members {
             all.join(&vector(&row.numbers));
-            if row.removed && row.public_key == key {
+            if row.removed && (row.public_key == key || former_keys.contains(&row.public_key)) {
                 own.get_or_insert_default().join(&vector(&row.numbers));
             }
         }
@@ -173,20 +177,23 @@ impl SiteMembers {
 }
 
 impl Exchange {
+    async fn require_unused_token(&self, row: &SharedMember) -> Result<(), SiteError> {
+        if self.has_token_ended(&row.token).await? {
+            return refuse(
+                "the token was revoked, or its creator has lost the right to add sites; create a new token with `cairn site token`",
+            );
+        }
+        Ok(())
+    }
+
     /// Returns the row that a caller would get.
     async fn admitted_row(
         &self,
         caller: PublicKey,
         join: &Join,
     ) -> Result<SharedMember, SiteError> {
-        let left_ms = documents::read(&self.service, documents::LEFT).await?;
-        let now_ms = self.service.clock.wall();
-        // The members that show which tokens were used are gone after leaving, so all tokens from before count as expired.
-        let id = token::check(
-            &self.seed().await?,
-            &join.secret,
-            now_ms.max(tuning::TOKEN_MS.saturating_add(left_ms)),
-        );
+        let expired_ms = self.tokens_expired_ms().await?;
+        let id = token::check(&self.seed().await?, &join.secret, expired_ms);
         let id = id.map_err(|why| SiteError::Invalid(why.to_owned()))?;
         let members = self.require_members().await?;
         let asked = join.member.clone().unwrap_or_default();
@@ -201,6 +208,13 @@ impl Exchange {
             return Err(floor::of_join(&row.name));
         }
         row.member = members.number_for(&row, join)?;
+        // A member repeats its request after a lost response. Its token has been used then.
+        let is_repeated = members
+            .peers()
+            .any(|peer| peer.public_key == row.public_key && peer.token == row.token);
+        if !is_repeated {
+            self.require_unused_token(&row).await?;
+        }
         if (join.has_data || join.returning.is_some())
             && (self.state().await?.refusal().is_some() || members.progress.is_joining)
         {
@@ -238,7 +252,7 @@ impl Exchange {
         let members = self.require_members().await?;
         let path = &self.service.path;
         let view = path.views.get().await?;
-        let foreign = members.numbers_apart_from(&caller.0);
+        let foreign = members.numbers_apart_from(&caller.0, &join.former_keys);
         let was_member = foreign.is_some() && join.returning.is_none();
         let mut peers = members.progress.peers.iter();
         let mut inspected = Inspected {
@@ -302,6 +316,8 @@ impl Exchange {
             .peers()
             .any(|peer| peer.public_key == row.public_key)
         {
+            // The caller decides how long the probe takes, so the token may have been revoked meanwhile.
+            self.require_unused_token(&row).await?;
             self.change_sites(Change::Add(row)).await?;
         }
         let members = self.require_members().await?;

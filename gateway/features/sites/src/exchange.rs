@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
+use cairn_keys::{CheckValue, MasterKey};
 use cairn_objects::{Code, S3Error};
 use cairn_rpc::quic::NodeKey;
 use cairn_rpc::sites::SiteNetwork;
@@ -11,7 +13,7 @@ use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::sites::LocalOption;
 use cairn_world::lock;
-use tokio::sync::{Notify, OnceCell, watch};
+use tokio::sync::{Notify, watch};
 
 use crate::error::ExchangeFault;
 use crate::members::SiteMembers;
@@ -35,7 +37,8 @@ pub struct Exchange {
     /// Notified while the cluster is a site.
     pub(crate) is_site: Notify,
     network: OnceLock<Arc<dyn SiteNetwork>>,
-    key: OnceCell<NodeKey>,
+    /// The key of the site, with the check value of the master key from which it is derived.
+    pub(crate) key: watch::Sender<Option<(CheckValue, Arc<NodeKey>)>>,
     members: Mutex<Option<CachedMembers>>,
     /// Notified when this gateway has changed the members or the bandwidth.
     pub(crate) news: Notify,
@@ -68,7 +71,7 @@ impl Exchange {
             node: OnceLock::new(),
             is_site: Notify::new(),
             network: OnceLock::new(),
-            key: OnceCell::new(),
+            key: watch::Sender::new(None),
             members: Mutex::default(),
             news: Notify::new(),
             offer_news: Notify::new(),
@@ -113,14 +116,44 @@ impl Exchange {
 
     /// Returns the key by which other sites know this cluster. No connection can be made or accepted without it, so a
     /// restored store that is not released does not get it.
-    pub(crate) async fn key(&self) -> Result<&NodeKey, S3Error> {
-        let derive = async || {
-            let views = &self.service.path.views;
-            views.require_released("talks to no other site").await?;
-            let seed = self.seed().await?;
-            NodeKey::from_seed(&seed).map_err(|_| S3Error::new(Code::InternalError))
+    pub(crate) async fn key(&self) -> Result<Arc<NodeKey>, S3Error> {
+        let known = self.key.borrow().clone();
+        match known {
+            Some((_, key)) => Ok(key),
+            None => self.current_key().await,
+        }
+    }
+
+    /// Like [`Exchange::key`], but notices a rotation of the master key, which can happen while the cluster is no site.
+    #[cairn_boxed::boxed]
+    pub(crate) async fn current_key(&self) -> Result<Arc<NodeKey>, S3Error> {
+        let check = self.service.identities.master_key().await?.check_value();
+        let known = self.key.borrow().clone();
+        if let Some((_, key)) = known.filter(|(known, _)| *known == check) {
+            return Ok(key);
+        }
+        let views = &self.service.path.views;
+        views.require_released("talks to no other site").await?;
+        let key = NodeKey::from_seed(&self.seed().await?);
+        let key = Arc::new(key.map_err(|_| S3Error::new(Code::InternalError))?);
+        self.key.send_replace(Some((check, Arc::clone(&key))));
+        Ok(key)
+    }
+
+    /// Returns the public keys that the cluster had before rotations of its master key, the newest first.
+    #[cairn_boxed::boxed]
+    pub(crate) async fn former_keys(&self) -> Result<Vec<Bytes>, S3Error> {
+        let master = self.service.identities.master_key().await?;
+        if master.position() == 0 {
+            return Ok(Vec::new());
+        }
+        let cluster = self.service.cluster().read_cluster().await?.cluster;
+        let public = |earlier: MasterKey| {
+            let key = NodeKey::from_seed(&earlier.of_site(&cluster));
+            let key = key.map_err(|_| S3Error::new(Code::InternalError))?;
+            Ok(Bytes::copy_from_slice(&key.public().0))
         };
-        self.key.get_or_try_init(derive).await
+        master.predecessors().map(public).collect()
     }
 
     /// Returns the secret from which the key of the site and its tokens are made.

@@ -160,7 +160,7 @@ impl Exchange {
             return Err(SiteError::Invalid(why.to_owned()));
         };
         let state = self.service.path.metadata.sites(GetSites {}).await?;
-        let key = self.key().await?.public();
+        let key = self.current_key().await?.public();
         let own = SharedMember {
             numbers: state
                 .progress
@@ -181,6 +181,7 @@ impl Exchange {
             guards_administrators: true,
             has_data: !state.content.is_empty(),
             former_numbers: state.former_numbers.clone(),
+            former_keys: self.former_keys().await?,
             ..Join::default()
         };
         let mut check = JoinCheck::default();

@@ -5,6 +5,7 @@ use cairn_api::sites::{Bandwidth, NewSite};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
+use cairn_identity::StoredCaller;
 use cairn_model::{limits, typed};
 use cairn_objects::S3Error;
 use cairn_rpc::quic::PublicKey;
@@ -120,7 +121,7 @@ impl Exchange {
     /// # Errors
     /// See [`SiteError`].
     #[boxed]
-    pub async fn token(&self, site: NewSite) -> Result<String, SiteError> {
+    pub async fn token(&self, site: NewSite, creator: StoredCaller) -> Result<String, SiteError> {
         self.require_support().await?;
         let local_buckets = self.local_buckets_of(&site).await?;
         let call = checked_addresses(&site.call)?;
@@ -132,7 +133,7 @@ impl Exchange {
                 )
             };
             let name = site.name.as_deref().ok_or_else(missing)?;
-            let own = member(self.key().await?.public(), name, &site.addresses)?;
+            let own = member(self.current_key().await?.public(), name, &site.addresses)?;
             invitation::check(&own.addresses, &call)?;
             let begin = BeginSite {
                 member: Some(own),
@@ -165,8 +166,9 @@ impl Exchange {
             )));
         }
         invitation::check(&own.addresses, &call)?;
-        let id = self.random();
+        let id: token::TokenId = self.random();
         let end_ms = self.service.clock.wall() + tuning::TOKEN_MS;
+        self.register_token(&id, end_ms, creator).await?;
         if !call.is_empty() {
             self.invite(call, id, end_ms).await?;
         }

@@ -71,7 +71,8 @@ impl Exchange {
             return Ok(connection.call(request).await?);
         }
         if !to.addresses.is_empty() {
-            return Ok(self.network()?.call(self.key().await?, to, request).await?);
+            let (network, own) = (self.network()?, self.key().await?);
+            return Ok(network.call(&own, to, request).await?);
         }
         self.wish_for(to.key).await;
         let why = format!(

@@ -33,13 +33,21 @@ impl Exchange {
     }
 
     async fn serve(self: Arc<Self>, network: Arc<dyn SiteNetwork>) {
-        let key = loop {
-            match self.key().await {
-                Ok(key) => break key,
-                Err(_) => self.service.clock.sleep(tuning::MEMBERS_VALID).await,
+        let mut keys = self.key.subscribe();
+        let error = loop {
+            let Ok(key) = self.key().await else {
+                self.service.clock.sleep(tuning::MEMBERS_VALID).await;
+                continue;
+            };
+            let public = key.public();
+            let is_replaced =
+                keys.wait_for(|now| now.as_ref().is_some_and(|(_, now)| now.public() != public));
+            tokio::select! {
+                biased;
+                error = network.serve(&key, self.server()) => break error,
+                () = async { drop(is_replaced.await) } => {}
             }
         };
-        let error = network.serve(key, self.server()).await;
         tracing::error!(%error, "this gateway does not answer other sites");
     }
 

@@ -324,7 +324,7 @@ impl PeerServer {
                 time_ms: service.clock.wall(),
                 notes: Some(notes),
             },
-            self.exchange.key().await?,
+            self.exchange.key().await?.as_ref(),
             receiver,
         )
     }
@@ -389,7 +389,7 @@ impl Exchange {
         let own = self.key().await?;
         Ok(self
             .network()?
-            .dial(own, address, key, self.server())
+            .dial(&own, address, key, self.server())
             .await?)
     }
 
@@ -399,7 +399,7 @@ impl Exchange {
         // The caller tries again, and may then reach a gateway that has its metadata.
         let Ok(own) = self.key().await else { return };
         let clock = Arc::clone(&self.service.clock);
-        if let Err(error) = quic::serve_tunnel(tunnel, own, self.server(), clock).await {
+        if let Err(error) = quic::serve_tunnel(tunnel, &own, self.server(), clock).await {
             tracing::error!(%error, "this gateway does not answer other sites on its S3 port");
         }
     }

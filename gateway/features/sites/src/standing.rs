@@ -155,9 +155,11 @@ impl Exchange {
     }
 
     async fn was_member(&self) -> Result<bool, S3Error> {
+        let mut keys = self.former_keys().await?;
         Ok(self.members().await?.is_some_and(|members| {
+            keys.push(members.own.public_key.clone());
             let mut all = members.answer.members.iter();
-            all.any(|row| row.removed && row.public_key == members.own.public_key)
+            all.any(|row| row.removed && keys.contains(&row.public_key))
         }))
     }
 
@@ -228,6 +230,8 @@ impl Exchange {
                     log_change(&before, &standing);
                     if standing.state != State::Alone {
                         self.is_site.notify_one();
+                        // Another gateway may have made the cluster a site after a rotation. The next round tries again.
+                        drop(self.current_key().await);
                     }
                     before = standing;
                 }

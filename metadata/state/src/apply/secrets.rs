@@ -1,14 +1,19 @@
 //! The master key, and the encryption of secret keys that older builds have stored in clear text.
 
 use cairn_model::limits;
-use cairn_wire::metadata::{Refusal, Reply, SealSecrets, UseMasterKey};
+use cairn_wire::metadata::{
+    PutSafeguards, Refusal, Reply, RotateMasterKey, SealSecrets, UseMasterKey,
+};
 
-use super::{Stop, Transaction, malformed, refuse, users};
+use super::{
+    Context, Stop, Transaction, audit_events, cluster, join_tokens, malformed, refuse, users,
+};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::master_key::{MasterKeyKey, MasterKeyRow};
+use crate::keyspace::site::ProgressKey;
 use crate::keyspace::user::{AccountKey, UserKey};
 
-/// Records the check value of the master key. The cluster keeps its first master key.
+/// Records the check value of the master key. Only a rotation replaces it.
 pub(super) fn use_master_key(
     txn: &mut Transaction<'_>,
     command: UseMasterKey,
@@ -32,6 +37,39 @@ pub(super) fn use_master_key(
             Ok(Reply::default())
         }
     }
+}
+
+/// Makes another master key active.
+pub(super) fn rotate_master_key(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: RotateMasterKey,
+) -> Result<Reply, Stop> {
+    if command.check.len() != limits::MASTER_KEY_CHECK_LEN || command.predecessors.is_empty() {
+        return malformed("a new master key needs a check value of 16 bytes, and its predecessors");
+    }
+    let known = txn.get(&MasterKeyKey)?;
+    let Some(known) = known.filter(|known| known.check == command.replaces) else {
+        return refuse(Refusal::RowChanged);
+    };
+    // The other sites know this site by a key that is derived from the master key.
+    if txn.get(&ProgressKey)?.is_some() {
+        return refuse(Refusal::InUse);
+    }
+    let row = MasterKeyRow {
+        check: command.check.clone(),
+        predecessors: command.predecessors,
+        ..known
+    };
+    txn.put(&MasterKeyKey, &row);
+    join_tokens::revoke_all(txn, context)?;
+    audit_events::record(txn, context, "RotateMasterKey", &[])?;
+    let safeguards = PutSafeguards {
+        copied_master_key: command.is_copied.then_some(command.check),
+        origin: command.origin,
+        ..PutSafeguards::default()
+    };
+    cluster::put_safeguards(txn, context, safeguards)
 }
 
 /// Encrypts stored secret keys. A user that was changed or removed in the meantime has no secret key

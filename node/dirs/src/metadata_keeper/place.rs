@@ -16,12 +16,11 @@ use cairn_world::{Disk, Space};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::pace::Pace;
-use crate::credentials::{Credentials, KeySource};
 use crate::data_dirs::{self, OpenMirror};
 use crate::identity::{self, Directories};
 use crate::layout::METADATA;
 use crate::metadata_files::{self, TableReads};
-use crate::{dir_probe, fast_dirs, master_key};
+use crate::{credentials, dir_probe, fast_dirs, master_key};
 
 /// How long after its beginning the result of a probe counts.
 const PROBE_VALID: Duration = Duration::from_secs(30);
@@ -171,18 +170,11 @@ impl Refill {
     fn prepare(&self, dir: &Path) -> io::Result<()> {
         metadata_files::remove_stores(dir);
         if let Some(held) = self.keys.held().filter(|held| !held.is_given)
-            && !matches!(master_key::read(dir), Ok(Some(_)))
+            && !matches!(master_key::read(dir), Ok(Some(own)) if !own.overlaps(&held.key) || own.with(&held.key) == own)
         {
             master_key::write(dir, &held.key).map_err(io::Error::other)?;
         }
-        let source = &self.mirror.source;
-        if let Ok(Some(root)) = Credentials::read(source)
-            && Credentials::read(dir).ok().flatten().as_ref() != Some(&root)
-        {
-            root.write(dir).map_err(io::Error::other)?;
-        }
-        KeySource::of_directory(source).keep(dir);
-        Ok(())
+        credentials::copies::copy(&self.mirror.source, dir).map_err(io::Error::other)
     }
 }
 
@@ -434,6 +426,10 @@ impl Place {
                 keys: Arc::clone(keys),
             });
         }
+    }
+
+    pub(super) fn is_refilling(&self) -> bool {
+        self.refill.is_some()
     }
 
     pub(super) fn begin_refill(&mut self, refill: Refill) {

@@ -114,9 +114,9 @@ impl MetadataService for StoppedStore {
         let mut answer = match (&query.query, &self.master_key) {
             (Some(Query::GetCluster(_)), _) => Some(Answer::Cluster(virtual_cluster())),
             (Some(Query::GetMasterKey(_)), Some(key)) => {
-                let key = Bytes::copy_from_slice(key.as_bytes());
                 Some(Answer::MasterKey(wire::MasterKeyAnswer {
-                    key,
+                    key: Bytes::copy_from_slice(key.as_bytes()),
+                    ring: key.ring_bytes().into(),
                     ..Default::default()
                 }))
             }

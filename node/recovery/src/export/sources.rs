@@ -132,16 +132,19 @@ impl Sources {
         rows: &dyn View,
     ) -> Result<Option<MasterKey>, Fatal> {
         let row = query::master_key_row(rows).ok().flatten();
-        let fits = |key: &MasterKey| row.as_ref().is_none_or(|row| key.fits(&row.check));
-        match given {
-            Some(key) if fits(key) => Ok(Some(key.clone())),
-            Some(_) => Err(Fatal::new(
+        let resolve = |key: &MasterKey| match &row {
+            Some(row) => key.resolve(&row.check, &row.predecessors),
+            None => Some(key.clone()),
+        };
+        match given.map(resolve) {
+            Some(Some(key)) => Ok(Some(key)),
+            Some(None) => Err(Fatal::new(
                 "--master-key-file (CAIRN_MASTER_KEY)",
                 "this is not the master key of the store. Unencrypted objects can be exported without any key",
             )),
             None => {
                 let kept = self.named.iter().map(|dir| master_key::read(dir));
-                Ok(kept.flatten().flatten().find(fits))
+                Ok(kept.flatten().flatten().find_map(|key| resolve(&key)))
             }
         }
     }

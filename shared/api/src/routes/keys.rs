@@ -1,4 +1,4 @@
-//! The routes for KMS keys.
+//! The routes for KMS keys and the master key.
 
 use crate::kms_keys;
 
@@ -24,4 +24,9 @@ routes! {
         access Operator(ManageKmsKeys);
         path id = "photos", about("The ID, which can contain slashes.");
         request kms_keys::KmsKeyChange = {"change": "rotate"};
+
+    /// Rotates the master key, or prepares its rotation
+    RotateMasterKey: Post "/v1/master-key" -> 200 kms_keys::MasterKeyRotation;
+        access Operator(ManageKmsKeys);
+        request kms_keys::MasterKeyChange = {"step": "prepare"};
 }

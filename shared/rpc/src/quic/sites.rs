@@ -71,6 +71,8 @@ pub struct SitePort {
 /// The connection to a site.
 #[derive(Debug, Default)]
 struct Link {
+    /// The key that this end has presented. A store gets another key with a new master key.
+    own: Option<PublicKey>,
     addresses: Vec<String>,
     connection: Option<QuicConnection>,
     /// The attempts so far. Each begins with another address.
@@ -184,8 +186,9 @@ impl SitePort {
     ) -> Result<QuicConnection, Unreachable> {
         let link = Arc::clone(lock(&self.links).entry(to.key).or_default());
         let mut link = link.lock().await;
-        if link.addresses != to.addresses {
+        if link.addresses != to.addresses || link.own != Some(own.public()) {
             *link = Link {
+                own: Some(own.public()),
                 addresses: to.addresses.clone(),
                 ..Link::default()
             };
@@ -308,6 +311,11 @@ impl SiteNetwork for SitePort {
             Ok(endpoint) => endpoint,
             Err(why) => return why,
         };
+        // The endpoint may have been opened with an earlier key.
+        match server_config(own, transport(limits::SITE_CALLS_MAX, REQUESTS_WINDOW)) {
+            Ok(config) => endpoint.set_server_config(self.listens.then_some(config)),
+            Err(why) => return why,
+        }
         let mut connections = JoinSet::new();
         while let Some(incoming) = endpoint.accept().await {
             while connections.try_join_next().is_some() {}

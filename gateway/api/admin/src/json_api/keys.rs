@@ -1,6 +1,9 @@
-//! `/v1/keys`
+//! `/v1/keys` and `/v1/master-key`
 
-use cairn_api::kms_keys::{KmsKey, KmsKeyAction, KmsKeyChange, KmsKeys, NewKmsKey};
+use cairn_api::kms_keys::{
+    KmsKey, KmsKeyAction, KmsKeyChange, KmsKeys, MasterKeyChange, MasterKeyRotation, NewKmsKey,
+    RotationStep,
+};
 use cairn_api::routes;
 use cairn_requests::trail;
 use cairn_service::crypto::{KeyChange, KeyError};
@@ -63,4 +66,23 @@ pub(super) async fn change(call: Call<routes::ChangeKey>) -> ApiResult<KmsKey> {
     trail::target("kms-key-change", changed.change.name());
     let change = key_change(&changed)?;
     Ok(call.service.change_key(&call.route.id, change).await?)
+}
+
+pub(super) async fn rotate_master_key(
+    call: Call<routes::RotateMasterKey>,
+) -> ApiResult<MasterKeyRotation> {
+    let MasterKeyChange { step, key_proof } = call.document("a step of a rotation")?;
+    match (step, key_proof.as_deref()) {
+        (RotationStep::Prepare, Some(_)) => {
+            Err(ApiError::invalid("only the step rotate has key_proof"))
+        }
+        (RotationStep::Prepare, None) => {
+            trail::target("master-key-change", "prepare");
+            Ok(call.service.prepare_master_key().await?)
+        }
+        (RotationStep::Rotate, proof) => {
+            trail::target("master-key-change", "rotate");
+            Ok(call.service.rotate_master_key(proof).await?)
+        }
+    }
 }

@@ -14,9 +14,9 @@ use super::handler::{
 use super::{
     accounts, anonymous, archive, backup, bucket_snapshots, caller, catalog, change_log,
     claim_mappings, clock, cluster, codings, commit, complete_backups, compression, cors, disks,
-    imports, jobs, keys, limits, load, lost, nodes, objects, personal_keys, receipts, release,
-    repair, replication, replication_targets, reset, restore, sites, space, storage_classes,
-    targets, trace, usage, users, witness,
+    imports, jobs, keys, limits, load, lost, nodes, objects, personal_keys, purge, receipts,
+    release, repair, replication, replication_targets, reset, restore, sites, space,
+    storage_classes, targets, trace, usage, users, witness,
 };
 use crate::api_error::ApiError;
 use crate::gzip;
@@ -61,6 +61,7 @@ fn handlers() -> Vec<Handler> {
         json(keys::create),
         json(keys::show),
         json(keys::change),
+        json(keys::rotate_master_key),
         json(limits::show),
         json(limits::set),
         json(catalog::search),
@@ -76,6 +77,7 @@ fn handlers() -> Vec<Handler> {
         json(compression::show),
         json(compression::set),
         json(space::show),
+        json(purge::step),
         json(compression::savings),
         json(usage::limit_bucket),
         json(restore::restore),
@@ -106,6 +108,8 @@ fn handlers() -> Vec<Handler> {
         json(sites::remove),
         json(sites::repair),
         json(sites::token),
+        json(sites::list_tokens),
+        json(sites::revoke_tokens),
         json(sites::join),
         json(sites::limit),
         json(sites::change_defaults),

@@ -1,6 +1,7 @@
 //! Encrypts and decrypts the secret keys of users.
 //!
 //! The gateway asks the metadata for the master key when it needs the key for the first time, and keeps it in memory.
+//! Whatever encrypts or accepts a session asks again after a second, and so follows a rotation.
 
 use std::sync::RwLock;
 use std::time::Duration;
@@ -17,19 +18,24 @@ use cairn_world::{read_lock, write_lock};
 
 use super::ForeignKeys;
 use crate::Identities;
+use crate::cache::Cache;
 
 /// The master key, once the gateway has it.
 #[derive(Debug, Default)]
-pub(crate) struct KnownKey(RwLock<Option<MasterKey>>);
+pub(crate) struct KnownKey {
+    last: RwLock<Option<MasterKey>>,
+    /// Has one entry, without a name.
+    recent: Cache<MasterKey>,
+}
 
 impl KnownKey {
     fn get(&self) -> Option<MasterKey> {
-        let known = read_lock(&self.0);
+        let known = read_lock(&self.last);
         known.clone()
     }
 
     fn set(&self, key: MasterKey) {
-        *write_lock(&self.0) = Some(key);
+        *write_lock(&self.last) = Some(key);
     }
 }
 
@@ -44,29 +50,58 @@ fn foreign(access_key: &str) -> wire::User {
 }
 
 impl Identities {
-    /// Returns the master key of the cluster.
+    /// Returns the master key of the cluster, as it was up to a second ago.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn master_key(&self) -> Result<MasterKey, S3Error> {
+        match self.master_key.recent.get("", self.clock.monotonic()) {
+            Some(key) => Ok(key),
+            None => self.read_master_key().await,
+        }
+    }
+
+    /// Returns the master key as it was last read, which may be before a rotation. It must not encrypt or sign.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn known_master_key(&self) -> Result<MasterKey, S3Error> {
         match self.master_key.get() {
             Some(key) => Ok(key),
             None => self.read_master_key().await,
         }
     }
 
-    /// Reads the master key from the metadata. The cluster has another one than before if it was restored from a backup
-    /// that is older than its first master key.
+    /// Returns the master key that is or was active at this position, for a signing key that was derived from it.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`, and `InternalError` if the store never had such a key.
+    #[boxed]
+    pub async fn master_key_at(&self, position: usize) -> Result<MasterKey, S3Error> {
+        let key = match self.master_key().await?.at(position) {
+            Some(key) => Some(key),
+            None => self.read_master_key().await?.at(position),
+        };
+        key.ok_or_else(|| S3Error::new(Code::InternalError))
+    }
+
+    /// Reads the master key from the metadata. A rotation and a restore can change it.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn read_master_key(&self) -> Result<MasterKey, S3Error> {
-        let answer = self.metadata.master_key(wire::GetMasterKey {}).await;
-        let key = MasterKey::from_bytes(&answer?.key);
+        let (begun, read) = (self.clock.monotonic(), wire::MasterKeyRead::Current.into());
+        let answer = self
+            .metadata
+            .master_key(wire::GetMasterKey { read })
+            .await?;
+        let key = MasterKey::from_message(&answer.key, &answer.ring);
         let key = key.ok_or_else(|| S3Error::new(Code::InternalError))?;
         self.master_key.set(key.clone());
+        self.master_key.recent.put("", begun, Some(&key));
         Ok(key)
     }
 
@@ -78,9 +113,9 @@ impl Identities {
             return true;
         }
         let metadata = &self.metadata;
-        let query = Query::GetMasterKey(wire::GetMasterKey {});
+        let query = Query::GetMasterKey(wire::GetMasterKey::default());
         if let Some(Answer::MasterKey(answer)) = metadata.ask_once(query, patience).await
-            && let Some(key) = MasterKey::from_bytes(&answer.key)
+            && let Some(key) = MasterKey::from_message(&answer.key, &answer.ring)
         {
             self.master_key.set(key);
             return true;
@@ -99,7 +134,7 @@ impl Identities {
     /// Decrypts the secret key of a user. A secret key in clear text stays as it is.
     pub(super) async fn open(&self, mut user: wire::User) -> Result<wire::User, S3Error> {
         if !user.sealed_secret.is_empty() {
-            let key = self.master_key().await?;
+            let key = self.known_master_key().await?;
             let mut opened = user.clone();
             if open_user(&key, &mut opened).is_ok() {
                 return Ok(opened);

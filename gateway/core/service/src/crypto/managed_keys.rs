@@ -25,10 +25,14 @@ impl KeyService for Service {
         key: &str,
         context: &EncryptionContext,
     ) -> Result<(DataKey, Vec<u8>), S3Error> {
-        let row = match key {
+        let mut row = match key {
             DEFAULT_KEY => self.default_key().await?,
             named => self.usable_key(named).await?,
         };
+        // The rotation was interrupted, or the key was disabled during it.
+        if self.has_retired_version(&row).await? {
+            row = self.renew_key(&row).await?;
+        }
         let version = row.versions.last().ok_or(Code::InternalError)?;
         let outer = self.open_version(key, version).await?;
         let data_key = DataKey::generate(self.entropy.as_ref());
@@ -85,6 +89,45 @@ impl Service {
             Err(missing) if missing.code() == Code::KmsNotFound => self.create_default_key().await,
             found => found,
         }
+    }
+
+    /// Returns whether an earlier master key opens the version that would encrypt new objects.
+    pub(super) async fn has_retired_version(
+        &self,
+        row: &wire::EncryptionKey,
+    ) -> Result<bool, S3Error> {
+        let master = self.identities.master_key().await?;
+        Ok(row.versions.last().is_some_and(|last| {
+            let open = |key| open_encryption_key(&key, &row.id, last.number, &last.sealed);
+            master.predecessors().any(|key| open(key).is_ok())
+        }))
+    }
+
+    /// Gives a key a version that only the active master key opens, and returns the key.
+    #[boxed]
+    pub(super) async fn renew_key(
+        &self,
+        row: &wire::EncryptionKey,
+    ) -> Result<wire::EncryptionKey, S3Error> {
+        let last = row.versions.last().map_or(0, |version| version.number);
+        match self.add_version(&row.id, last + 1).await {
+            // Another request was faster, or has changed the state of the key.
+            Ok(())
+            | Err(CommitError::Refused {
+                refusal: Refusal::RowChanged | Refusal::InUse,
+                ..
+            }) => {}
+            Err(refused) => return Err(refused.into()),
+        }
+        let renewed = self.usable_key(&row.id).await?;
+        if self.has_retired_version(&renewed).await? {
+            let message = format!(
+                "The KMS key {} waits for a version under the new master key.",
+                row.id
+            );
+            return Err(S3Error::because(Code::ServiceUnavailable, message));
+        }
+        Ok(renewed)
     }
 
     /// Returns a key that may encrypt and decrypt.
@@ -179,7 +222,7 @@ impl Service {
 
     /// Decrypts a version of a key.
     async fn open_version(&self, id: &str, version: &wire::KeyVersion) -> Result<DataKey, S3Error> {
-        let master = self.identities.master_key().await?;
+        let master = self.identities.known_master_key().await?;
         let opened = open_encryption_key(&master, id, version.number, &version.sealed);
         if let Ok(key) = opened {
             return Ok(key);

@@ -96,7 +96,9 @@ impl Service {
         kms: &str,
         context: &EncryptionContext,
     ) -> Result<WrappingKey, S3Error> {
-        let name = format!("{kms}\n{}", context.to_json());
+        // A key from before a rotation of the master key must not encrypt new objects.
+        let master = hex::encode(self.identities.master_key().await?.check_value());
+        let name = format!("{kms}\n{master}\n{}", context.to_json());
         let begun = self.clock.monotonic();
         if let Some(known) = self.keys.current.get(&name, begun) {
             return Ok(known);

@@ -77,7 +77,8 @@ impl Service {
     /// `ServiceUnavailable`.
     #[boxed]
     pub async fn route_token(&self, bucket: &wire::Bucket) -> Result<RouteToken, S3Error> {
-        let master_key = self.identities.master_key().await?;
+        // Stored routes must stay recognisable after a rotation.
+        let master_key = self.identities.known_master_key().await?.first();
         // Two stores can have the same master key, and the same bucket names and IDs.
         let purpose = format!("cairn route token 1 {} {}", bucket.id, bucket.created_ms);
         let mut token = hex::encode(hmac_sha256(master_key.as_bytes(), purpose.as_bytes()));

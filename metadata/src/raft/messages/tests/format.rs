@@ -40,6 +40,7 @@ fn calls() -> Vec<(Call, &'static str)> {
                 vote: Some(write_vote(&a_vote(3, 7, true))),
                 key: Bytes::from_static(&[1, 2, 3]),
                 is_given: true,
+                ..MasterKeyMessage::default()
             }),
             "6a0f0a0608031007180112030102031801",
         ),

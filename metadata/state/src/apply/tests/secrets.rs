@@ -148,6 +148,7 @@ fn stored_secret_keys_are_encrypted_once_and_their_owners_keep_everything() {
         check: vec![1; 16].into(),
         is_sealed,
         had_clear_text: true,
+        ..MasterKeyRow::default()
     };
     assert_eq!(master_key(&state), Some(row(false)));
     state.done(seal(&[], true));

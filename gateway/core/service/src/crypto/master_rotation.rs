@@ -1,0 +1,166 @@
+//! Rotates the master key.
+//!
+//! ```text
+//!   every voter confirms the new key ──> RotateMasterKey ──> all gateways notice ──> KMS keys get new versions
+//! ```
+//!
+//! The one command is the whole rotation. If the last step is interrupted, each KMS key is renewed before its next use.
+
+use cairn_api::kms_keys::{KmsKeyStatus, MasterKeyRotation};
+use cairn_boxed::boxed;
+use cairn_data::metadata::CommitError;
+use cairn_identity::tuning::CACHED_FOR;
+use cairn_keys::MasterKey;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
+use cairn_model::limits::ENCRYPTION_KEY_VERSIONS_MAX;
+use cairn_objects::{Code, S3Error};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{KeyState, MasterKeyPlace, MasterKeyRead, Refusal};
+
+use super::KeyError;
+use crate::Service;
+
+const AT_SITE: &str = "this store is a site, and the other sites know it by its master key. Run `cairn site leave`, rotate the key, and run `cairn site join` with a new token from another site";
+
+fn refused(why: impl std::fmt::Display) -> KeyError {
+    KeyError::Invalid(format!("the master key was not rotated: {why}"))
+}
+
+impl Service {
+    /// Makes sure that every voter has a new master key. A store that keeps its own key generates the new key.
+    ///
+    /// # Errors
+    /// `Invalid` with the reason why the key cannot be rotated.
+    #[boxed]
+    pub async fn prepare_master_key(&self) -> Result<MasterKeyRotation, KeyError> {
+        Ok(self.confirm_new_key(MasterKeyRead::Prepared).await?.1)
+    }
+
+    /// Makes the new master key active. `proof` is the proof of its copy, in hexadecimal.
+    ///
+    /// # Errors
+    /// `Invalid` with the reason why nothing was changed. After any other error, the key may have been rotated.
+    #[boxed]
+    pub async fn rotate_master_key(
+        &self,
+        proof: Option<&str>,
+    ) -> Result<MasterKeyRotation, KeyError> {
+        let (old, mut report) = self.confirm_new_key(MasterKeyRead::Confirmed).await?;
+        let new = old.rotated().ok_or(S3Error::new(Code::InternalError))?;
+        let file = report.file.as_deref().unwrap_or("the key file");
+        match proof.map(|proof| hex::decode(proof).unwrap_or_default()) {
+            Some(proof) if !new.is_copy_proven(&proof) => {
+                return Err(refused(format_args!(
+                    "the last key in the copy is not the new key. Copy {file} again"
+                )));
+            }
+            None if report.needs_copy => {
+                return Err(refused(format_args!(
+                    "the new key would be lost with the data disks. Copy {file} to another disk or machine, and run `cairn admin rotate-master-key --key-copy COPY`"
+                )));
+            }
+            Some(_) | None => {}
+        }
+        let predecessors = new.seal_predecessors(self.entropy.as_ref());
+        let predecessors = predecessors.map_err(|_| S3Error::new(Code::InternalError))?;
+        // A record that cannot be read again would make all secrets unreadable.
+        if new
+            .active()
+            .resolve(&new.check_value(), &predecessors)
+            .as_ref()
+            != Some(&new)
+        {
+            return Err(S3Error::new(Code::InternalError).into());
+        }
+        let command = Command::RotateMasterKey(wire::RotateMasterKey {
+            replaces: old.check_value().to_vec().into(),
+            check: new.check_value().to_vec().into(),
+            predecessors: predecessors.into(),
+            is_copied: proof.is_some(),
+            origin: None,
+        });
+        match self.sessions.enter().await?.propose(command).await {
+            Ok(_) => {}
+            Err(CommitError::Refused {
+                refusal: Refusal::InUse,
+                ..
+            }) => return Err(refused(AT_SITE)),
+            Err(CommitError::Refused {
+                refusal: Refusal::RowChanged,
+                ..
+            }) => {
+                return Err(refused("another request has just rotated it"));
+            }
+            Err(error) => return Err(S3Error::from(error).into()),
+        }
+        // A gateway caches the key, and then a session that this key has opened.
+        self.clock.sleep(2 * CACHED_FOR).await;
+        report.active_key = self.identities.read_master_key().await?.position() + 1;
+        report.renewed_kms_keys = self.renew_keys().await?;
+        Ok(report)
+    }
+
+    /// Returns the ring, whose last key every voter has confirmed.
+    async fn confirm_new_key(
+        &self,
+        read: MasterKeyRead,
+    ) -> Result<(MasterKey, MasterKeyRotation), KeyError> {
+        let (views, metadata) = (&self.path.views, &self.path.metadata);
+        let what = "Rotations of the master key";
+        views
+            .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "the key stays as it is")
+            .await?;
+        let sites = metadata.sites(wire::GetSites {}).await;
+        if sites.map_err(S3Error::from)?.progress.is_some() {
+            return Err(refused(AT_SITE));
+        }
+        let keys = self.list_keys().await?;
+        if let Some(full) = keys
+            .iter()
+            .find(|key| key.versions >= ENCRYPTION_KEY_VERSIONS_MAX)
+        {
+            return Err(refused(format_args!(
+                "the KMS key {} cannot get another version",
+                full.id
+            )));
+        }
+        let answer = metadata.master_key(wire::GetMasterKey { read: read.into() });
+        let answer = answer.await.map_err(S3Error::from)?;
+        let key = MasterKey::from_message(&answer.key, &answer.ring);
+        let key = key.ok_or(S3Error::new(Code::InternalError))?;
+        let active_key = key.position() + 1;
+        if !answer.obstacle.is_empty() {
+            return Err(refused(format_args!(
+                "{}. Key {active_key} is active",
+                answer.obstacle
+            )));
+        }
+        let report = MasterKeyRotation {
+            active_key,
+            needs_copy: answer.place() == MasterKeyPlace::DataDirectory,
+            file: Some(answer.file).filter(|file| !file.is_empty()),
+            renewed_kms_keys: 0,
+        };
+        Ok((key, report))
+    }
+
+    /// Renews the enabled KMS keys. Returns how many have a version under the active master key.
+    async fn renew_keys(&self) -> Result<usize, S3Error> {
+        let mut renewed = 0;
+        let keys = self.list_keys().await?;
+        for key in keys
+            .iter()
+            .filter(|key| key.status == KmsKeyStatus::Enabled)
+        {
+            let row = self.read_managed_key(&key.id).await?;
+            if let Some(row) = row.filter(|row| row.state() == KeyState::Enabled) {
+                if self.has_retired_version(&row).await? {
+                    self.renew_key(&row).await?;
+                }
+                renewed += 1;
+            }
+        }
+        Ok(renewed)
+    }
+}
