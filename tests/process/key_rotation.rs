@@ -1,0 +1,505 @@
+//! `cairn admin rotate-master-key`: everything from before stays readable, and the old key opens nothing that comes later.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use cairn_compat_suite::Call;
+use cairn_compat_suite::sigv4::Credentials;
+use cairn_keys::{MasterKey, open_encryption_key};
+use cairn_tests::backups::{SavedStore, backup, with_key_copy};
+use cairn_tests::binary;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
+use cairn_tests::s3::{make_bucket, must_put, put, send_when_available};
+use cairn_tests::server::{Server, Site, free_port, without_settings};
+use cairn_tests::sites::iam;
+use cairn_tests::tools::{must_fail, must_run};
+use serde_json::Value;
+
+const METHOD: &str = "x-amz-server-side-encryption";
+const KINDS: [(&str, &[(&str, &str)]); 3] = [
+    ("s3", &[(METHOD, "AES256")]),
+    (
+        "kms",
+        &[
+            (METHOD, "aws:kms"),
+            ("x-amz-server-side-encryption-aws-kms-key-id", "photos"),
+        ],
+    ),
+    (
+        "shared",
+        &[
+            (METHOD, "aws:kms"),
+            ("x-amz-server-side-encryption-bucket-key-enabled", "true"),
+        ],
+    ),
+];
+
+fn line(byte: u8) -> String {
+    format!("{}\n", hex::encode([byte; 32]))
+}
+
+fn key_file(site: &Site) -> PathBuf {
+    site.home().join("master-keys")
+}
+
+fn supply(site: &Site, bytes: &[u8]) {
+    let text: String = bytes.iter().copied().map(line).collect();
+    std::fs::write(key_file(site), text).unwrap();
+}
+
+fn with_supplied_key(mut site: Site) -> Site {
+    supply(&site, &[1]);
+    let file = key_file(&site);
+    site.add_arguments(&["--master-key-file", file.to_str().unwrap()]);
+    site
+}
+
+fn generated_keys(site: &Site) -> String {
+    std::fs::read_to_string(site.directories[0].join("master-key")).unwrap()
+}
+
+fn offline(words: &[&str]) -> Command {
+    let mut command = Command::new(binary::cairn());
+    without_settings(&mut command);
+    command.args(words);
+    command
+}
+
+fn rotate(server: &Server<'_>) -> Command {
+    server.admin(&["rotate-master-key"])
+}
+
+fn rotate_generated(server: &Server<'_>, site: &Site) -> String {
+    must_run(rotate(server).arg("--prepare"));
+    must_run(with_key_copy(&mut rotate(server), &site.directories[0]))
+}
+
+fn begin(server: &Server<'_>) {
+    server.wait_for_writes();
+    make_bucket(&server.client, "data");
+    must_run(&mut server.admin(&["kms-key", "create", "photos"]));
+    write(server, "before");
+}
+
+fn keys_of(era: &str) -> Credentials {
+    Credentials {
+        access_key: format!("{era}-key"),
+        secret_key: format!("{era}-secret"),
+    }
+}
+
+fn content(era: &str) -> Vec<u8> {
+    era.repeat(30_000).into()
+}
+
+/// Adds an account, and an object with each kind of encryption.
+fn write(server: &Server<'_>, era: &str) {
+    for (kind, headers) in KINDS {
+        let call = put(&format!("data/{era}-{kind}"), content(era));
+        let call = headers
+            .iter()
+            .fold(call, |call, (name, value)| call.header(name, value));
+        let response = send_when_available(&server.client, &call);
+        assert_eq!(response.status, 200, "{}", response.text());
+    }
+    let keys = keys_of(era);
+    let options = [
+        "--access-key",
+        &keys.access_key,
+        "--secret-key",
+        &keys.secret_key,
+    ];
+    must_run(server.admin(&["user", "add", era]).args(options));
+}
+
+fn check(server: &Server<'_>, eras: &[&str]) {
+    for era in eras {
+        for (kind, _) in KINDS {
+            let get = Call::new("GET", &format!("data/{era}-{kind}"));
+            let response = send_when_available(&server.client, &get);
+            assert!(
+                response.body == content(era),
+                "{era} {kind}: {}",
+                response.status
+            );
+        }
+        let mut list = Call::new("GET", "");
+        list.credentials = Some(keys_of(era));
+        assert_eq!(
+            send_when_available(&server.client, &list).status,
+            200,
+            "{era}"
+        );
+    }
+}
+
+/// Returns a request with a new session token.
+fn in_session(server: &Server<'_>) -> Call {
+    let issue = iam::sts_call("GetSessionToken", &keys_of("before"));
+    let issued = send_when_available(&server.client, &issue).text();
+    let call = iam::with_session(Call::new("GET", ""), &issued).unwrap();
+    assert_eq!(send_when_available(&server.client, &call).status, 200);
+    call
+}
+
+fn assert_ended(server: &Server<'_>, session: &Call) {
+    let refused = send_when_available(&server.client, session).text();
+    assert!(refused.contains("InvalidToken"), "{refused}");
+}
+
+fn versions_of(server: &Server<'_>, id: &str) -> u64 {
+    let shown = must_run(&mut server.admin(&["kms-key", "show", id, "--json"]));
+    serde_json::from_str::<Value>(&shown).unwrap()["versions"]
+        .as_u64()
+        .unwrap()
+}
+
+/// Returns whether a master key decrypts a version of `aws/s3` in any file, which may be a journal or a table.
+fn opens_version(path: &Path, key: &MasterKey, version: u32) -> bool {
+    if let Ok(entries) = std::fs::read_dir(path) {
+        let mut paths = entries.map(|entry| entry.unwrap().path());
+        return paths.any(|path| !path.ends_with("shards") && opens_version(&path, key, version));
+    }
+    let bytes = std::fs::read(path).unwrap_or_default();
+    // The field has the length 65, and its value begins with the version of its format.
+    let mut fields = bytes
+        .windows(66)
+        .filter(|field| field[0] == 65 && field[1] == 1);
+    fields.any(|field| open_encryption_key(key, "aws/s3", version, &field[1..]).is_ok())
+}
+
+#[test]
+fn a_generated_key_is_rotated_after_the_proof_of_its_copy() {
+    let mut site = Site::new(3);
+    let log = site.home().join("audit");
+    site.add_arguments(&["--audit-log", log.to_str().unwrap()]);
+    let server = site.start();
+    begin(&server);
+    must_run(&mut server.admin(&["kms-key", "create", "idle"]));
+    must_run(&mut server.admin(&["kms-key", "disable", "idle"]));
+    let (session, old) = (in_session(&server), generated_keys(&site));
+    let stale = site.home().join("stale");
+    std::fs::create_dir(&stale).unwrap();
+    std::fs::write(stale.join("master-key"), &old).unwrap();
+
+    assert!(must_fail(&mut rotate(&server)).contains("--prepare"));
+    must_run(rotate(&server).arg("--prepare"));
+    assert!(must_fail(&mut rotate(&server)).contains("--key-copy COPY"));
+    let refused = must_fail(with_key_copy(&mut rotate(&server), &stale));
+    assert!(refused.contains("not the new key"), "{refused}");
+    let original = site.directories[0].join("master-key");
+    let refused = must_fail(rotate(&server).arg("--key-copy").arg(original));
+    assert!(refused.contains("in a data directory"), "{refused}");
+    assert_eq!(send_when_available(&server.client, &session).status, 200);
+
+    let said = must_run(with_key_copy(&mut rotate(&server), &site.directories[0]));
+    assert!(
+        said.contains("key 2 is active") && said.contains("cairn root-keys"),
+        "{said}"
+    );
+    assert_ended(&server, &session);
+    assert_eq!(
+        ["aws/s3", "photos", "idle"].map(|id| versions_of(&server, id)),
+        [2, 2, 1]
+    );
+    must_run(&mut server.admin(&["kms-key", "enable", "idle"]));
+    let call = put("data/idle", vec![1]).header(METHOD, "aws:kms");
+    let call = call.header("x-amz-server-side-encryption-aws-kms-key-id", "idle");
+    assert_eq!(send_when_available(&server.client, &call).status, 200);
+    assert_eq!(versions_of(&server, "idle"), 2);
+    write(&server, "after");
+    in_session(&server);
+    let refused = must_fail(with_key_copy(&mut rotate(&server), &site.directories[0]));
+    assert!(refused.contains("Key 2 is active"), "{refused}");
+    eventually("the rotation is audited", HANG_LIMIT, || {
+        let text = std::fs::read_to_string(&log).unwrap_or_default();
+        text.contains("RotateMasterKey").then_some(()).ok_or(text)
+    });
+    server.kill_nine();
+
+    let keys = generated_keys(&site);
+    assert!(keys.starts_with(&old) && keys.lines().count() == 2);
+    let [old, new] = [old, keys].map(|text| MasterKey::parse(&text).unwrap().active());
+    let opens = |key, version| opens_version(&site.directories[0], key, version);
+    assert!(opens(&old, 1) && opens(&new, 2) && !opens(&old, 2));
+    check(&site.start(), &["before", "after"]);
+}
+
+#[test]
+fn a_supplied_key_is_rotated_without_a_restart() {
+    let site = with_supplied_key(Site::new(1));
+    let server = site.start();
+    begin(&server);
+    assert!(must_fail(&mut rotate(&server)).contains("has no new key"));
+    supply(&site, &[2]);
+    assert!(must_fail(&mut rotate(&server)).contains("lacks the current master key"));
+    // A key that was checked and then withdrawn must not become active.
+    supply(&site, &[1, 9]);
+    must_run(rotate(&server).arg("--prepare"));
+    supply(&site, &[1]);
+    assert!(must_fail(&mut rotate(&server)).contains("has no new key"));
+    supply(&site, &[2, 1]);
+    must_run(&mut rotate(&server));
+    write(&server, "after");
+    check(&server, &["before", "after"]);
+    server.stop();
+    assert!(!site.directories[0].join("master-key").exists());
+
+    supply(&site, &[1]);
+    site.refuses("not the master key of this store");
+    // The metadata has the predecessors.
+    supply(&site, &[2]);
+    let server = site.start();
+    check(&server, &["before", "after"]);
+    supply(&site, &[2, 3]);
+    assert!(must_run(&mut rotate(&server)).contains("key 3 is active"));
+    server.stop();
+    let to = site.home().join("export");
+    let mut export = offline(&["export", "--master-key-file"]);
+    must_run(
+        export
+            .arg(key_file(&site))
+            .args(&site.directories)
+            .arg("--to")
+            .arg(&to),
+    );
+    for era in ["before", "after"] {
+        assert!(std::fs::read(to.join(format!("data/{era}-kms"))).unwrap() == content(era));
+    }
+}
+
+#[test]
+fn the_key_file_restores_every_backup_and_the_old_key_reads_no_new_backup() {
+    let site = Site::new(1);
+    let server = site.start();
+    begin(&server);
+    let saved = SavedStore::take(&site, &server);
+    rotate_generated(&server, &site);
+    write(&server, "after");
+    // The proof for the rotation also counts for backups.
+    must_run(backup(&server, "create").arg(&saved.target));
+    must_run(backup(&server, "create").arg(site.home().join("second")));
+    server.stop();
+
+    let verify = || {
+        let mut command = offline(&["backup", "verify", "--master-key-file"]);
+        command.args([&saved.key, &saved.target]);
+        command
+    };
+    assert!(must_fail(&mut verify()).contains("another master key"));
+    std::fs::write(&saved.key, generated_keys(&site)).unwrap();
+    must_run(&mut verify());
+    for (number, eras) in [("1", &["before"][..]), ("2", &["before", "after"])] {
+        let restored = saved.new_site(1);
+        must_run(saved.restore(&restored).args(["--backup", number]));
+        check(&restored.start(), eras);
+    }
+
+    // The store returns to its first key, and the later key waits again.
+    let mut in_place = offline(&["restore", "--backup-id", "1", "--backup"]);
+    must_run(in_place.args([&saved.target, &site.directories[0]]));
+    let server = site.start();
+    check(&server, &["before"]);
+    assert!(rotate_generated(&server, &site).contains("key 3 is active"));
+    check(&server, &["before"]);
+}
+
+#[test]
+fn a_log_keeps_its_key_and_the_next_log_gets_a_key_from_the_new_master_key() {
+    let site = Site::new(1);
+    let server = site.start();
+    for bucket in ["data", "logs"] {
+        let create = Call::new("PUT", bucket).header("x-amz-bucket-object-lock-enabled", "true");
+        assert_eq!(send_when_available(&server.client, &create).status, 200);
+    }
+    let enable = || {
+        server.admin(&[
+            "receipts", "enable", "data", "--to", "logs", "--every", "1s",
+        ])
+    };
+    let witness = || must_run(&mut server.admin(&["witness", "enable", "example.com/w"]));
+    let prove = |name: &str, key: &str| {
+        let file = site.home().join("receipt");
+        let receipt = must_run(&mut server.receipt(&["get", "data", name]));
+        std::fs::write(&file, receipt).unwrap();
+        must_run(offline(&["verify", "--key", key.trim()]).arg(file));
+    };
+    let (key, witness_key) = (must_run(&mut enable()), witness());
+    must_put(&server.client, "data/before", b"1");
+    rotate_generated(&server, &site);
+    must_put(&server.client, "data/after", b"2");
+    prove("before", &key);
+    prove("after", &key);
+    let shown = must_run(&mut server.admin(&["witness", "show"]));
+    assert!(shown.contains(witness_key.trim()), "{shown}");
+    assert_ne!(witness(), witness_key);
+
+    must_run(&mut server.admin(&["receipts", "disable", "data"]));
+    let next = eventually("the next log begins", HANG_LIMIT, || {
+        let output = enable().output().unwrap();
+        let next = String::from_utf8_lossy(&output.stdout).into_owned();
+        (output.status.success() && next != key)
+            .then_some(next)
+            .ok_or(format!("{output:?}"))
+    });
+    must_put(&server.client, "data/last", b"3");
+    prove("last", &next);
+    prove("before", &key);
+}
+
+#[test]
+fn a_kill_at_any_step_loses_nothing() {
+    let site = Site::new(2);
+    let mut server = site.start();
+    begin(&server);
+    let mut eras = vec!["before".to_owned()];
+    // The last delay ends between the switch of the key and the new versions of the KMS keys.
+    for (is_prepared, delay_ms) in [(false, 25), (true, 25), (true, 50), (true, 1_000)] {
+        let mut command = rotate(&server);
+        if is_prepared {
+            must_run(rotate(&server).arg("--prepare"));
+            with_key_copy(&mut command, &site.directories[0]);
+        } else {
+            command.arg("--prepare");
+        }
+        let mut running = command
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        std::thread::sleep(Duration::from_millis(delay_ms));
+        server.kill_nine();
+        running.kill().unwrap();
+        running.wait().unwrap();
+        server = site.start();
+        let era = format!("era{}", eras.len());
+        write(&server, &era);
+        eras.push(era);
+        check(
+            &server,
+            &eras.iter().map(String::as_str).collect::<Vec<_>>(),
+        );
+    }
+    let rotated = rotate_generated(&server, &site);
+    let keys = generated_keys(&site);
+    assert!(
+        rotated.contains(&format!("key {} is active", keys.lines().count())),
+        "{rotated}"
+    );
+}
+
+fn peers() -> [Site; 3] {
+    let addresses = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
+    addresses.each_ref().map(|address| {
+        let mut site = Site::new(2);
+        let secret = site.home().join("secret");
+        std::fs::write(&secret, "the secret that all peers of this cluster share").unwrap();
+        site.add_arguments(&["--cluster-secret-file", secret.to_str().unwrap()]);
+        site.add_arguments(&["--advertise", address, "--peers", &addresses.join(",")]);
+        site
+    })
+}
+
+fn start_all(sites: &[Site; 3]) -> [Server<'_>; 3] {
+    let mut servers = sites.each_ref().map(Site::launch);
+    servers.iter_mut().for_each(Server::wait_ready);
+    servers[0].wait_for_members(3, 6);
+    servers
+}
+
+/// Repeats a step until a voter that has just started can confirm its keys.
+fn until_confirmed(mut step: impl FnMut() -> Command) {
+    eventually("every voter confirms", HANG_LIMIT, || {
+        let output = step().output().unwrap();
+        output
+            .status
+            .success()
+            .then_some(())
+            .ok_or(format!("{output:?}"))
+    });
+}
+
+#[test]
+fn every_voter_of_a_cluster_stores_the_generated_key_first() {
+    let sites = peers();
+    let [first, second, third] = start_all(&sites);
+    begin(&first);
+    let session = in_session(&second);
+    third.kill_nine();
+    let refused = must_fail(rotate(&first).arg("--prepare"));
+    assert!(refused.contains("has not confirmed"), "{refused}");
+    assert_eq!(generated_keys(&sites[0]).lines().count(), 1);
+    let third = sites[2].start();
+    until_confirmed(|| first.admin(&["rotate-master-key", "--prepare"]));
+    must_run(with_key_copy(&mut rotate(&third), &sites[1].directories[1]));
+    for (number, server) in [&first, &second, &third].into_iter().enumerate() {
+        assert_ended(server, &session);
+        assert_eq!(generated_keys(&sites[number]), generated_keys(&sites[0]));
+    }
+    write(&first, "after");
+    drop((first, second, third));
+    for server in &start_all(&sites) {
+        check(server, &["before", "after"]);
+    }
+}
+
+#[test]
+fn every_voter_of_a_cluster_needs_the_same_supplied_key_first() {
+    let sites = peers().map(with_supplied_key);
+    let servers = start_all(&sites);
+    begin(&servers[0]);
+    supply(&sites[0], &[1, 2]);
+    supply(&sites[1], &[1, 2]);
+    assert!(must_fail(&mut rotate(&servers[0])).contains("has no new key"));
+    supply(&sites[2], &[1, 3]);
+    assert!(must_fail(&mut rotate(&servers[0])).contains("another new key"));
+    supply(&sites[2], &[1, 2]);
+    must_run(&mut rotate(&servers[1]));
+    write(&servers[2], "after");
+    drop(servers);
+    for server in &start_all(&sites) {
+        check(server, &["before", "after"]);
+    }
+}
+
+#[test]
+fn a_site_leaves_for_a_rotation_and_returns_with_a_new_key() {
+    let sites = [(); 2].map(|()| {
+        let mut site = Site::new(1);
+        site.add_arguments(&["--sites"]);
+        site
+    });
+    let [east, west] = sites.each_ref().map(Site::start);
+    let join = || {
+        let token =
+            must_run(&mut east.site(&["token", "--name", "east", "--address", &east.endpoint]));
+        must_run(&mut west.site(&["join", token.trim(), "--name", "west", "--allow-access"]));
+    };
+    let wait_for = |server: &Server<'_>, path: &str| {
+        eventually("the object arrives", HANG_LIMIT, || {
+            let response = send_when_available(&server.client, &Call::new("GET", path));
+            (response.status == 200)
+                .then_some(())
+                .ok_or(response.text())
+        });
+    };
+    // The gateway has derived its key before the store becomes a site.
+    rotate_generated(&east, &sites[0]);
+    join();
+    begin(&east);
+    wait_for(&west, "data/before-shared");
+    let refused = must_fail(rotate(&west).arg("--prepare"));
+    assert!(refused.contains("cairn site leave"), "{refused}");
+    assert_eq!(generated_keys(&sites[1]).lines().count(), 1);
+
+    until_confirmed(|| west.site(&["leave"]));
+    rotate_generated(&west, &sites[1]);
+    write(&west, "after");
+    join();
+    wait_for(&east, "data/after-shared");
+    must_put(&east.client, "data/last", b"1");
+    wait_for(&west, "data/last");
+    check(&east, &["before", "after"]);
+    check(&west, &["before", "after"]);
+}
