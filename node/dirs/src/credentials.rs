@@ -1,9 +1,9 @@
 //! The credentials of the root user.
 //!
 //! Cairn takes the first ones that it finds: in the environment, in the first data directory, or in the metadata. If
-//! there are none, it generates new ones. The data directory keeps the current ones for `cairn admin --dir` and for a
-//! start without the environment variables.
+//! there are none, it generates new ones. The data directory keeps a copy of the current ones, see `copies`.
 
+pub(crate) mod copies;
 mod key_source;
 mod variables;
 
@@ -15,9 +15,10 @@ use cairn_world::Entropy;
 
 pub use self::key_source::KeySource;
 use self::variables::OF_CAIRN;
+use crate::{erasure, identity, layout};
 
-/// Name of the file in the first data directory.
-pub const FILE: &str = "root-credentials";
+/// Name of the file with the credentials in clear text.
+pub const FILE: &str = layout::ROOT_CREDENTIALS;
 /// The keys that a change of one bit in the file has replaced.
 const REPLACED: &str = "root-credentials.replaced";
 /// What an operator must know after replacing the root credentials.
@@ -60,6 +61,10 @@ impl Origin {
     /// Adds to the error of a start where the credentials are that it has generated and not shown.
     pub fn explain(self, error: Fatal, dir: &Path) -> Fatal {
         match self {
+            Self::Generated if !dir.join(FILE).exists() => Fatal::from_text(format!(
+                "{error}. After a successful start, `cairn profile --dir {}` shows the generated root credentials",
+                files::pasteable(dir)
+            )),
             Self::Generated => {
                 let path = dir.join(FILE);
                 let path = path.display();
@@ -156,17 +161,30 @@ impl Credentials {
     /// Reads the credentials in a data directory. Returns `None` if there are none.
     ///
     /// # Errors
-    /// A file that cannot be read, and keys of a wrong length.
+    /// A file that cannot be read or opened, and keys of a wrong length.
     pub fn read(dir: &Path) -> Result<Option<Self>, Fatal> {
-        let path = dir.join(FILE);
-        let Some(text) = text::find(&path)? else {
-            return Ok(None);
+        let in_dir = |dir: &Path| {
+            let clear = Self::read_clear(dir).transpose();
+            clear.or_else(|| Self::read_sealed(dir).transpose())
         };
+        // Commands that name a removed disk keep working while the process has other directories.
+        let in_siblings = || {
+            let siblings = erasure::is_erased(dir).then(|| identity::siblings(dir))?;
+            siblings.iter().find_map(|dir| in_dir(dir))
+        };
+        in_dir(dir).or_else(in_siblings).transpose()
+    }
+
+    fn read_clear(dir: &Path) -> Result<Option<Self>, Fatal> {
+        let path = dir.join(FILE);
+        let text = text::find(&path)?;
+        text.map(|text| Self::parse(&path, &text)).transpose()
+    }
+
+    fn parse(path: &Path, text: &str) -> Result<Self, Fatal> {
         let mut lines = text.lines().filter(|line| !typed::trim(line).is_empty());
         match (lines.next(), lines.next()) {
-            (Some(access_key), Some(secret_key)) => {
-                Self::typed(access_key, secret_key).checked().map(Some)
-            }
+            (Some(access_key), Some(secret_key)) => Self::typed(access_key, secret_key).checked(),
             _ => Err(Fatal::new(
                 path.display(),
                 "two lines are expected: access key, secret key",
@@ -192,7 +210,7 @@ impl Credentials {
         Ok(keys.map(|(access, secret)| Self::cleaned(&access, &secret, typed::unquoted)))
     }
 
-    /// Writes the credentials to a data directory. Only the owner may read the file.
+    /// Writes the credentials to a data directory in clear text. Only the owner may read the file.
     ///
     /// # Errors
     /// A file that cannot be written.
@@ -213,22 +231,9 @@ impl Credentials {
             let kept = std::fs::read(dir.join(FILE));
             kept.is_ok_and(|kept| self.text().as_bytes().starts_with(&kept))
         };
-        Self::read(dir).map_or(true, |kept| {
+        Self::read_clear(dir).map_or(true, |kept| {
             kept.is_some_and(|kept| kept != *self && is_cut())
         })
-    }
-
-    /// Writes the credentials to a data directory if they have changed. Call it only after the metadata has accepted
-    /// them, so that refused credentials do not replace valid ones.
-    pub fn keep(&self, dir: &Path) {
-        if self.is_damaged_in(dir) {
-            files::keep_damaged(&dir.join(FILE));
-        }
-        if !matches!(Self::read(dir), Ok(Some(kept)) if kept == *self)
-            && let Err(error) = self.write(dir)
-        {
-            tracing::warn!(%error, "the root credentials could not be written, so `cairn admin --dir` will not find them");
-        }
     }
 
     /// Whether two pairs of keys differ in exactly one bit.
@@ -278,7 +283,7 @@ impl Credentials {
         } else if let Some(names) = variables::of_minio() {
             let follows = of_store.as_ref().is_none_or(|known| match source {
                 KeySource::Minio => true,
-                KeySource::Other => false,
+                KeySource::Generated | KeySource::Supplied | KeySource::Other => false,
                 // Variables that name the store's own root user have most likely set its keys.
                 KeySource::Unknown => matches!(
                     names.read_unchecked(),
@@ -307,17 +312,26 @@ impl Credentials {
         let is_damaged = of_store
             .as_ref()
             .is_some_and(|known| known.is_damaged_in(dir));
-        let kept = if is_damaged { None } else { Self::read(dir)? };
+        let clear = if is_damaged {
+            None
+        } else {
+            Self::read_clear(dir)?
+        };
+        let is_clear = clear.is_some();
+        // A sealed copy that cannot be opened is written again.
+        let kept = clear.or_else(|| Self::read_sealed(dir).ok()?);
         match (kept, of_store) {
             (Some(found), None) => return Ok((found, Origin::Generated)),
             (Some(found), Some(known)) if found != known => {
-                let may_be_damage = found.is_one_bit_from(&known);
+                let may_be_damage = is_clear && found.is_one_bit_from(&known);
                 // A flipped bit revokes nothing, so the operator can put the saved keys back.
                 let is_repair = may_be_damage
                     && std::fs::read(dir.join(REPLACED))
                         .is_ok_and(|saved| saved == found.text().as_bytes());
                 if is_revoked(&found) && !is_repair {
-                    warn_of_revoked(dir.join(FILE).display());
+                    if is_clear {
+                        warn_of_revoked(dir.join(FILE).display());
+                    }
                     return Ok((known, Origin::Kept));
                 }
                 if may_be_damage {
@@ -329,7 +343,7 @@ impl Credentials {
             (None, None) => {}
         }
         let fresh = Self::generate(entropy);
-        fresh.write(dir)?;
+        fresh.write_generated(dir)?;
         Ok((fresh, Origin::Generated))
     }
 
@@ -421,7 +435,7 @@ mod tests {
             )
             .unwrap();
             assert_eq!(found, (known.clone(), Origin::Kept), "{}", damaged.len());
-            known.keep(dir.path());
+            known.keep(dir.path(), KeySource::Other, None);
             assert_eq!(Credentials::read(dir.path()).unwrap(), Some(known.clone()));
             let kept = std::fs::read(dir.path().join("root-credentials.damaged"));
             assert_eq!(kept.unwrap(), damaged);
@@ -453,6 +467,27 @@ mod tests {
         );
         std::fs::copy(replaced, dir.path().join(FILE)).unwrap();
         assert_eq!(find(&flipped), (known.clone(), Origin::Edited));
+    }
+
+    #[test]
+    fn only_generated_keys_stay_in_clear_text() {
+        let dir = tempfile::tempdir().unwrap();
+        let master = cairn_keys::MasterKey::generate(&OsEntropy);
+        let root = Credentials::generate(&OsEntropy);
+        std::fs::write(dir.path().join(REPLACED), root.text()).unwrap();
+        for (source, name) in [
+            (KeySource::Supplied, layout::SEALED_ROOT_KEYS),
+            (KeySource::Other, layout::SEALED_ROOT_KEYS),
+            (KeySource::Generated, FILE),
+            (KeySource::Other, FILE),
+            (KeySource::Minio, layout::SEALED_ROOT_KEYS),
+        ] {
+            root.keep(dir.path(), source, Some(&master));
+            let files = std::fs::read_dir(dir.path()).unwrap();
+            let names: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
+            assert_eq!(names, [name], "{source:?}");
+            assert_eq!(Credentials::read(dir.path()).unwrap(), Some(root.clone()));
+        }
     }
 
     #[test]

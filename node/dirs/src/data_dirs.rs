@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use cairn_host::Fatal;
 use cairn_host::files::{self, PRIVATE};
-use cairn_metadata::Machine;
 use cairn_metadata::raft::{RaftHost, RaftSettings, RaftTransport};
+use cairn_metadata::{Machine, Metadata};
 use cairn_model::capacity::Preset;
 use cairn_model::{DiskId, limits};
 use cairn_placement::survival::{Part, Survival};
@@ -59,6 +59,20 @@ pub fn restore_identities(directories: &Directories, host: &RaftHost) -> bool {
     lost.filter(|shards| matches!(restore(shards), Ok(true)))
         .count()
         > 0
+}
+
+/// The disks whose removal from the store this replica has applied.
+pub async fn removed_disks(metadata: &Metadata) -> Vec<DiskId> {
+    let Some(members) = metadata.members_applied().await else {
+        return Vec::new();
+    };
+    let cluster = query::cluster_row(metadata.host().stale_view().as_ref());
+    let of_server = cluster.ok().flatten().unwrap_or_default().left_disks;
+    let of_nodes = members.nodes.into_iter().flat_map(|node| node.left_disks);
+    let removed = of_nodes.chain(of_server);
+    removed
+        .filter_map(|disk| disk.as_ref().try_into().ok().map(DiskId))
+        .collect()
 }
 
 /// What directories contain that a server may get.

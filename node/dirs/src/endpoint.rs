@@ -70,6 +70,11 @@ impl Endpoint {
         self.file.is_some()
     }
 
+    /// The data directory that the address was read from.
+    pub fn dir(&self) -> Option<&Path> {
+        self.file.as_deref()?.parent()
+    }
+
     /// The error of a command that could not reach the store at this address.
     pub fn unreached(&self, why: impl Display) -> Fatal {
         let why = why.to_string();

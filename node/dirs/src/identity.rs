@@ -10,6 +10,7 @@ mod lost_file_tests;
 mod majority;
 pub mod new_store;
 pub mod node_dir;
+pub mod sealed;
 mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};

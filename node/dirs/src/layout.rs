@@ -4,6 +4,14 @@ use std::path::{Path, PathBuf};
 
 /// Subdirectory for metadata: journal, ordered stores, snapshots.
 pub const METADATA: &str = "metadata";
+/// Subdirectory for the metadata from before a restore.
+pub const PUT_ASIDE: &str = "metadata-put-aside";
+/// Subdirectory for the metadata of a backup while it is restored.
+pub const UNPACKED: &str = "metadata-from-backup";
+/// The root credentials in clear text.
+pub const ROOT_CREDENTIALS: &str = "root-credentials";
+/// The root credentials, sealed with the master key.
+pub const SEALED_ROOT_KEYS: &str = "cairn-root-keys";
 /// Subdirectory for segments.
 pub const SHARDS: &str = "shards";
 /// Subdirectory for the index of the segments, which can be rebuilt from them.

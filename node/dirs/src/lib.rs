@@ -7,7 +7,8 @@
 //!   data_dirs                          opens and closes the metadata and the segments
 //!   rollback, damaged_metadata         finds outdated and damaged metadata before anything is changed
 //!   fast_dirs, file_permissions        `--metadata-dir` and `--index-dir`; the access to all files
-//!   identity, master_key, credentials  the small files that say which store and node a directory belongs to
+//!   credentials, erasure               the copies of root's keys; the erasure of removed disks and nodes
+//!   identity, master_key               the small files that say which store and node a directory belongs to
 //!   fstab                              finds directories whose disk is not mounted
 //!   layout, metadata_files, dir_probe  the names in a directory; calls that may hang
 //!   budget, world                      the memory, open files, clock and health board of the process
@@ -20,6 +21,7 @@ pub mod damaged_metadata;
 pub mod data_dirs;
 mod disk_kind;
 pub mod endpoint;
+pub mod erasure;
 pub mod fast_dirs;
 pub mod file_permissions;
 pub mod file_system;

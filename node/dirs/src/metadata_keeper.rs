@@ -8,6 +8,7 @@
 //! | is read | it is full or slow, or `--metadata-dir` is back | a voter with little metadata moves to a copy with room |
 //! | has another copy | it is slow | it loses the copy until it is quick again ([`pace`]) |
 //! | has a copy | its folder was deleted or moved | it loses the copy, unless the open files are all that is left |
+//! | is on a removed disk | the others have enough copies | it loses the copy for good ([`removed_disks`]) |
 //! | has the last complete copy | it has failed for a while | the other voters rebuild the metadata ([`reopening`]) |
 //!
 //! The keeper itself never touches a disk: see [`place`]. [`voter`] opens the metadata, and [`faults`] has the texts.
@@ -15,18 +16,24 @@
 mod faults;
 mod pace;
 mod place;
+mod removed_disks;
 mod reopening;
 mod voter;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use cairn_host::{Fatal, dir_probe};
+use cairn_keys::MasterKey;
 use cairn_metadata::keys::Keys;
 use cairn_metadata::mirror::CopyState;
 use cairn_metadata::raft::{Impairment, RaftHost};
+use cairn_metadata::recorded_check;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::limits;
+use cairn_state::query;
 use cairn_world::real::{io_errors, runtime};
 use cairn_world::{Clock, Fault, FaultSource, Space, lock};
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -35,8 +42,9 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use crate::copy_rule::CopyRule;
 use crate::data_dirs::{self, MetadataDirs, OpenMirror};
 use crate::fast_dirs::FastDirs;
-use crate::identity::Directories;
+use crate::identity::{Directories, sealed};
 use place::{Obstacle, Place, PlaceKind, Probed, Refill, on_thread};
+use removed_disks::Vacancy;
 use reopening::Departure;
 pub use voter::Voter;
 
@@ -73,6 +81,8 @@ pub struct MetadataKeeper {
     /// See [`FastDirs::neighbours`].
     neighbours: Vec<(PathBuf, Vec<PathBuf>)>,
     keys: Arc<Keys>,
+    /// The data directories whose disks were removed from the store.
+    removed: Mutex<BTreeMap<PathBuf, Vacancy>>,
     /// The faults as of the last round.
     faults: Mutex<Vec<Fault>>,
 }
@@ -124,6 +134,7 @@ impl MetadataKeeper {
             mirror: Arc::clone(&opened.mirror),
             directories: Arc::new(directories),
             keys: Arc::clone(keys),
+            removed: Mutex::default(),
             faults: Mutex::default(),
         });
         keeper.first_rounds(Handle::current()).publish_faults();
@@ -141,7 +152,17 @@ impl MetadataKeeper {
         } else {
             rule.among(voters)
         };
-        wanted.min(self.dirs.len())
+        let staying = self.dirs.iter().filter(|(dir, _)| !self.is_removed(dir));
+        wanted.min(staying.count().max(1))
+    }
+
+    /// The current master key, if it is supplied, and once no member can go back to a release that reads no sealed identity.
+    pub fn key_for_sealing(&self) -> Option<MasterKey> {
+        sealed::supplied()?;
+        let cluster = query::cluster_row(self.host().stale_view().as_ref()).ok()??;
+        let check =
+            recorded_check(self.host()).filter(|_| cluster.has_level(LEVEL_OF_SAFE_DEFAULTS))?;
+        self.keys.held()?.key.activate(&check)
     }
 
     /// Does the work for as long as the future is polled. Returns after a failure that no other disk would help with.
@@ -363,6 +384,7 @@ impl Rounds<'_> {
             self.claim(&mirror);
         } else {
             self.given_up.clear();
+            self.vacate_removed(&mirror);
             self.retire_surplus(&mirror);
             self.refill();
         }
@@ -493,19 +515,24 @@ impl Rounds<'_> {
         self.until_move = self.until_move.saturating_sub(1);
         let (host, mut dirs) = (self.keeper.host(), self.other_copies(mirror));
         let slow = || self.places.iter().filter(|place| place.pace.is_slow());
-        dirs.retain(|dir| slow().all(|place| place.dir != *dir));
+        dirs.retain(|dir| slow().all(|place| place.dir != *dir) && !self.keeper.is_removed(dir));
+        let is_removed =
+            self.keeper.is_removed(&mirror.source) && self.keeper.can_do_without_removed(mirror);
         let laggard = self.laggard(mirror);
         let lags = laggard.is_some() && laggard == mirror.place(&mirror.source);
         let cause = if lags {
             pace::SLOW
         } else if self.full >= FULL_ROUNDS {
             "the disk is nearly full"
+        } else if is_removed {
+            "the disk was removed from the store"
         } else {
             dirs.retain(|dir| self.is_fast(dir) && !self.is_fast(&mirror.source));
             "--metadata-dir is back"
         };
         let len = host.stored_len();
-        if dirs.is_empty() || self.until_move > 0 || len > MOVE_LEN_MAX || host.is_rejoining() {
+        let is_too_large = len > MOVE_LEN_MAX && !is_removed;
+        if dirs.is_empty() || self.until_move > 0 || is_too_large || host.is_rejoining() {
             return None;
         }
         self.until_move = MOVE_ROUNDS;
@@ -542,7 +569,8 @@ impl Rounds<'_> {
     /// Takes the copy from the last data directory that has one, if there have been too many copies for a while.
     fn retire_surplus(&mut self, mirror: &OpenMirror) {
         let keeper = self.keeper;
-        let has_surplus = mirror.copies.count() > keeper.copies_wanted();
+        let has_surplus =
+            mirror.copies.count() > keeper.copies_wanted() + keeper.removed_copies(mirror);
         self.surplus = count(
             self.surplus,
             has_surplus && !keeper.host().commits_stalled(),
@@ -574,9 +602,11 @@ impl Rounds<'_> {
         let is_filling = |dir: &&PathBuf| mirror.state(dir) == CopyState::Filling;
         let copies = mirror.copies.count() + mirror.places.iter().filter(is_filling).count();
         let now = keeper.clock().monotonic();
-        let is_short = copies < keeper.copies_wanted();
+        let wanted = keeper.copies_wanted() + keeper.removed_copies(&mirror);
+        let is_short = copies < wanted;
         let due = self.places.iter_mut().filter_map(|place| {
-            let is_wanted = is_short || place.kind == PlaceKind::Fast;
+            let is_wanted =
+                is_short && !keeper.is_removed(&place.dir) || place.kind == PlaceKind::Fast;
             let since = place.observe(&mirror.state(&place.dir), is_wanted, now)?;
             Some((since, place))
         });
@@ -587,7 +617,8 @@ impl Rounds<'_> {
         let copies = match place.kind {
             // The other copies stay until the voter has moved back to `--metadata-dir`.
             PlaceKind::Fast => usize::MAX,
-            PlaceKind::Data => keeper.copies_wanted(),
+            PlaceKind::Data if keeper.is_removed(&place.dir) => 0,
+            PlaceKind::Data => wanted,
         };
         place.begin_refill(Refill {
             mirror,

@@ -35,6 +35,7 @@ pub fn check(
     stored: &StoredFacts,
 ) -> Result<StartOutlook, Fatal> {
     let given = master_key::given_for(key_file, dirs)?;
+    identity::sealed::note_supplied(given.as_ref());
     let member = NodeDir::newest(dirs)?;
     if member.as_ref().is_none_or(NodeDir::is_server) {
         partial_mirror::check(dirs, &FastDirSettings::default(), member.as_ref())?;

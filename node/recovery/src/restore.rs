@@ -50,9 +50,9 @@ pub use rejoin::{refuse_beside_majority, rejoin};
 pub use salvage::{Restored, Salvaged};
 
 /// The name that the metadata directory of a former voter gets.
-pub const PUT_ASIDE: &str = "metadata-put-aside";
+pub const PUT_ASIDE: &str = cairn_dirs::layout::PUT_ASIDE;
 /// The name of the metadata directory while a backup is written to it.
-const UNPACKED: &str = "metadata-from-backup";
+const UNPACKED: &str = cairn_dirs::layout::UNPACKED;
 
 /// What is known of the clock of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

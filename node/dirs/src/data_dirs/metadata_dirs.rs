@@ -346,8 +346,10 @@ fn clear(former: &Path, dirs: &[PathBuf]) {
     if let Err(error) = std::fs::remove_dir_all(former.join(METADATA)) {
         tracing::warn!(dir = %former.display(), %error, "the old copy of the metadata could not be removed");
     }
-    // Both files exist only in some stores.
-    let _ = std::fs::remove_file(former.join(credentials::FILE));
+    let removed = credentials::copies::remove_clear(former);
+    if let Err(error) = removed.and(credentials::copies::remove_sealed(former)) {
+        tracing::warn!(%error, "an old copy of the root credentials could not be removed");
+    }
     let key = |dir: &Path| master_key::read(dir).ok().flatten();
     if key(former).is_some() && dirs.iter().any(|dir| key(dir) == key(former)) {
         let _ = std::fs::remove_file(former.join(master_key::FILE));

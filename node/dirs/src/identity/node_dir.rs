@@ -9,12 +9,15 @@
 //!               members.toml   the last known members
 //! ```
 //!
+//! A voter with a supplied master key seals both private keys with it, see [`sealed`].
+//!
 //! A process in state `founding` or `asking` may start over, unless it has disks: then it asks again after a restore. The
 //! metadata replica of a voter may be empty in the states `founding` and `joining`. A `member` without a journal has lost
 //! it and cannot vote under its id any more.
 
 mod copies;
 mod derived;
+mod private_keys;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -29,7 +32,7 @@ use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde::{Deserialize, Serialize};
 
-use crate::identity;
+use crate::identity::{self, sealed};
 
 /// Name of the subdirectory in the first data directory.
 pub const DIR: &str = "cluster";
@@ -263,13 +266,15 @@ impl NodeDir {
             profile,
             state,
         };
-        node_dir.put(KEY, key.to_pem().as_bytes(), files::SECRET)?;
+        let is_voter = node_dir.profile.roles.has(Role::MetadataVoter);
+        let master = sealed::supplied().filter(|_| is_voter);
+        node_dir.put_private_key(KEY, &key.to_pem(), master)?;
         if let Some(authority) = authority {
             let issued = authority
                 .issue(node_dir.profile.node, key.public(), node_dir.profile.roles)
                 .map_err(|error| Fatal::new("certificate", error))?;
             let key = authority.key().to_pem();
-            node_dir.put(AUTHORITY_KEY, key.as_bytes(), files::SECRET)?;
+            node_dir.put_private_key(AUTHORITY_KEY, &key, master)?;
             node_dir.put_certificates(issued.pem(), authority.certificate().pem())?;
         }
         // This file comes last, because the identity counts only with it.
@@ -357,7 +362,7 @@ impl NodeDir {
 
     /// The private key of the node.
     pub fn key(&self) -> Result<NodeKey, Fatal> {
-        NodeKey::from_pem(&self.get(KEY)?).map_err(|error| self.damaged(KEY, &error))
+        NodeKey::from_pem(&self.private_key(KEY)?).map_err(|error| self.damaged(KEY, &error))
     }
 
     /// The certificates with which the node proves its identity and checks others.
@@ -369,7 +374,7 @@ impl NodeDir {
 
     /// The authority of the cluster, which signs certificates. Only voters have its key.
     pub fn authority(&self) -> Result<ClusterCa, Fatal> {
-        let key = NodeKey::from_pem(&self.get(AUTHORITY_KEY)?);
+        let key = NodeKey::from_pem(&self.private_key(AUTHORITY_KEY)?);
         let made = key.and_then(|key| ClusterCa::new(self.profile.cluster, key));
         made.map_err(|error| self.damaged(AUTHORITY_KEY, &error))
     }
@@ -377,11 +382,8 @@ impl NodeDir {
     /// Stores the certificates that the cluster issued.
     pub fn admitted(&mut self, joined: &Joined) -> Result<(), Fatal> {
         if !joined.authority_key.is_empty() {
-            self.put(
-                AUTHORITY_KEY,
-                joined.authority_key.as_bytes(),
-                files::SECRET,
-            )?;
+            let master = sealed::supplied().filter(|_| self.has_sealed_keys());
+            self.put_private_key(AUTHORITY_KEY, &joined.authority_key, master)?;
         }
         self.put_certificates(&joined.certificate, &joined.authority)?;
         self.identity()?;

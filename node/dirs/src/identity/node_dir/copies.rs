@@ -31,13 +31,21 @@ impl NodeDir {
         let is_new = !dirs.iter().any(has_disk);
         let owners = identity::Owners::of(dirs)?;
         let mut found = Vec::new();
-        let mut damage = None;
+        let (mut damage, mut locked) = (None, None);
         for dir in dirs
             .iter()
             .filter(|dir| !owners.is_foreign(dir))
             .filter(|dir| super::is_node_dir(dir) && (is_new || has_disk(dir)))
         {
-            match Self::open(dir).and_then(|copy| copy.map(Self::verified).transpose()) {
+            let copy = Self::open(dir);
+            if let Ok(Some(copy)) = &copy
+                && copy.has_sealed_keys()
+                && let Err(error) = copy.private_key(KEY)
+            {
+                locked.get_or_insert(error);
+                continue;
+            }
+            match copy.and_then(|copy| copy.map(Self::verified).transpose()) {
                 Ok(copy) => found.extend(copy),
                 Err(error) => {
                     tracing::warn!(dir = %dir.display(), %error, "this copy of the identity cannot be used");
@@ -54,6 +62,10 @@ impl NodeDir {
                 members > 0,
             ))
         };
+        // A missing master key is far more likely than damage, and has another remedy.
+        if let Some(error) = locked.filter(|_| found.is_empty()) {
+            return Err(error);
+        }
         match (found.into_iter().min_by_key(rank), damage) {
             (None, Some(error)) => Err(Fatal::from_text(format!(
                 "{error}. No directory has an intact copy of the folder `{DIR}`, which is the identity of this node. {}",
@@ -137,6 +149,19 @@ impl NodeDir {
                 tracing::warn!(dir = %dir.display(), %error, "an old copy of the identity could not be removed");
             }
         }
+    }
+
+    /// Keeps the identity of a server in `others` instead of the data directory `dir`. Returns whether `dir` is not needed.
+    pub fn leave(&mut self, dir: &Path, others: &[PathBuf]) -> bool {
+        let folder = dir.join(DIR);
+        let is_used = |own: &Self| own.dir == folder || own.copies.contains(&folder);
+        if let Some(addresses) = self.addresses().cloned()
+            && is_used(self)
+            && !others.is_empty()
+        {
+            self.spread(others, &addresses);
+        }
+        !is_used(self)
     }
 
     fn copy_to(&self, dir: &Path) -> Result<(), Fatal> {
