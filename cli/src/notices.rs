@@ -167,8 +167,8 @@ fn hold_notice(notice: &Notice<'_>) {
             root.access_key, root.secret_key
         )),
         Notice::RootGenerated { dir, .. } => hold(format_args!(
-            "root credentials were generated. To show the access key and the secret key: cat {}",
-            files::pasteable(&dir.join(credentials::FILE))
+            "root credentials were generated. To show them: cairn profile --dir {}",
+            files::pasteable(dir)
         )),
         Notice::Survival(survival) => survives(survival).iter().for_each(hold),
         Notice::DiskAdded(disk) => hold(format_args!(
@@ -272,16 +272,23 @@ fn root_credentials(
     (root, origin): (&Credentials, Origin),
 ) {
     let file = dir.join(credentials::FILE);
-    let file = file.display();
+    let saved = if file.exists() {
+        format!("saved in {}", file.display())
+    } else {
+        "sealed with the master key".to_owned()
+    };
     match origin {
         Origin::Environment => hold("root credentials: from the environment"),
         Origin::MinioVariables => hold("root credentials: from the variables of MinIO"),
-        Origin::Kept => hold(format_args!("root credentials: as before, saved in {file}")),
-        Origin::Edited => hold("root credentials: CHANGED to those in root-credentials"),
+        Origin::Kept => hold(format_args!("root credentials: as before, {saved}")),
+        Origin::Edited => hold(format_args!(
+            "root credentials: CHANGED to those in {}",
+            dir.display()
+        )),
         Origin::Generated => {
             others(address, certificate).iter().for_each(hold);
             if may_show_secrets() {
-                hold(format_args!("\nroot credentials, saved in {file}:"));
+                hold(format_args!("\nroot credentials, {saved}:"));
                 exports(
                     address,
                     certificate,
@@ -289,7 +296,7 @@ fn root_credentials(
                 );
             } else {
                 hold(format_args!(
-                    "root credentials: generated, saved in {file}. To show them: cairn profile {}",
+                    "root credentials: generated, {saved}. To show them: cairn profile {}",
                     store_options(address, certificate, dir)
                 ));
                 exports(address, certificate, None);

@@ -3,7 +3,9 @@
 mod absent;
 mod complete;
 
+use cairn_dirs::identity::sealed;
 use cairn_dirs::{damaged_metadata, master_key};
+use cairn_keys::MasterKey;
 use cairn_recovery::restore::in_place::Refilled;
 use cairn_recovery::restore::{self, Clock, LogPosition, Restored};
 use serde::Serialize;
@@ -60,6 +62,8 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
 
 fn carry_out(args: &RestoreArgs) -> Result<Outcome, Fatal> {
     let dir = &args.dir;
+    let key = master_key::given(args.master_key.file.as_deref())?;
+    sealed::note_supplied(key.as_ref());
     if args.rejoin {
         restore::rejoin(dir)?;
         console::line(format_args!(
@@ -93,19 +97,18 @@ fn carry_out(args: &RestoreArgs) -> Result<Outcome, Fatal> {
         ));
         return Ok(Outcome::Look { term, index });
     }
-    restore_metadata(args)
+    restore_metadata(args, key.as_ref())
 }
 
-fn restore_metadata(args: &RestoreArgs) -> Result<Outcome, Fatal> {
+fn restore_metadata(args: &RestoreArgs, key: Option<&MasterKey>) -> Result<Outcome, Fatal> {
     let dir = &args.dir;
-    let key = master_key::given(args.master_key.file.as_deref())?;
     let clock = if args.clock_is_behind {
         Clock::MayBeBehind
     } else {
         Clock::MustBeRight
     };
     crate::runtime::block_on(restore::refuse_beside_majority(dir))?;
-    let (generation, key) = (args.generation, key.as_ref());
+    let generation = args.generation;
     let mut data = None;
     let (end, absent_disks, salvage_lost_changes) = match &args.backup {
         Some(target) if complete::is_named(args) => {

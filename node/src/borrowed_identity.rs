@@ -3,6 +3,8 @@
 //! The command reads the identity from the data directory and calls the running process over the network, as any other
 //! member would.
 
+mod join_tokens;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +17,13 @@ use cairn_dirs::identity::node_dir::{NodeDir, State};
 use cairn_dirs::world::World;
 use cairn_host::{Fatal, files};
 use cairn_membership::tokens::TokenIssuer;
-use cairn_membership::{Member, Members, members_of};
+use cairn_membership::{Member, Members, members_of, startup_calls};
 use cairn_model::NodeId;
 use cairn_rpc::quic::{Role, Roles};
 use cairn_rpc::sockets::ANY_ADDRESS;
 use zeroize::Zeroizing;
+
+pub use join_tokens::{TokenAction, manage_join_tokens};
 
 fn open(dir: &Path) -> Result<NodeDir, Fatal> {
     let none = || {
@@ -115,6 +119,9 @@ pub async fn replace_root_keys(
 ) -> Result<Credentials, Fatal> {
     let world = World::real();
     let member = connect_as_voter(dir, &world).await?;
+    let source = given
+        .as_ref()
+        .map_or(KeySource::Generated, |_| KeySource::Supplied);
     let root = given.unwrap_or_else(|| Credentials::generate(world.entropy.as_ref()));
     let (metadata, entropy) = (member.metadata.as_ref(), world.entropy.as_ref());
     if let Some(stored) = users::StoredRoot::read(metadata).await?
@@ -129,9 +136,11 @@ pub async fn replace_root_keys(
         );
         return Err(Fatal::new("CAIRN_ROOT_SECRET_KEY", why));
     }
-    users::ensure_root(metadata, &root, KeySource::Other, entropy).await?;
+    users::ensure_root(metadata, &root, source, entropy).await?;
+    let master = startup_calls::master_key(metadata).await.ok();
     member.leave().await;
-    root.keep(dir);
+    // Only the running process knows whether its master key is supplied, so only that process may write clear text.
+    root.keep(dir, KeySource::Other, master.as_ref());
     Ok(root)
 }
 

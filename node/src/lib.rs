@@ -27,6 +27,7 @@ mod notice;
 mod notifications;
 mod outdated_options;
 mod process;
+mod root_copies;
 mod s3_port;
 pub mod server;
 pub mod settings;

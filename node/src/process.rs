@@ -16,6 +16,7 @@
 mod cluster_node;
 mod gateway_role;
 mod local_services;
+mod removal;
 mod standalone;
 
 use std::future::pending;

@@ -32,9 +32,9 @@ use cairn_dirs::dir_probe::StartWatch;
 use cairn_dirs::fast_dirs::FastDirs;
 use cairn_dirs::growth::{self, Scheme};
 use cairn_dirs::hung_dirs::{self, Needed};
-use cairn_dirs::identity::{Directories, new_store, node_dir};
+use cairn_dirs::identity::{Directories, new_store, node_dir, sealed};
 use cairn_dirs::world::World;
-use cairn_dirs::{dir_probe, endpoint, file_permissions, master_key, partial_mirror};
+use cairn_dirs::{dir_probe, endpoint, erasure, file_permissions, master_key, partial_mirror};
 use cairn_gateway::Gateway;
 use cairn_host::Fatal;
 use cairn_membership::startup_calls;
@@ -78,6 +78,7 @@ async fn run_until_stopped(
     let world = World::real();
     let mut gateway = GatewayRole::bind(&settings.serve).await?;
     let master_key = master_key::given_for(settings.master_key_file.as_deref(), &settings.dirs)?;
+    sealed::note_supplied(master_key.as_ref());
     check_directories(&settings)?;
     let found = Membership::find(&settings)?;
     let is_member = found.as_ref().is_some_and(|found| found.node_dir.is_some());
@@ -143,6 +144,7 @@ async fn serve(
     if let Some(service) = server.settings.service_record() {
         service.remember(&server.directories.responding().paths);
     }
+    let _socket = sealed::socket::serve(&server.directories.paths, &server.world.clock);
     let (traces, world) = (server.settings.serve.traces.as_ref(), &server.world);
     let traces = Traces::new(traces, SERVICE, server.directories.node, world);
     let (machine, standalone);
@@ -264,6 +266,10 @@ impl OpenServer {
         root.await.map(Some)
     }
 
+    fn is_standalone(&self) -> bool {
+        self.root.is_some() && self.settings.machine.advertised.is_none()
+    }
+
     /// Does the work of a server that replaces a MinIO.
     async fn follow_minio(&self, gateway: &Gateway) -> Result<(), Fatal> {
         let serve = &self.settings.serve;
@@ -291,8 +297,9 @@ impl Duties for OpenServer {
             return Ok(());
         };
         let (settings, url) = (&self.settings, clients.local_url());
-        let is_standalone = self.root.is_some() && settings.machine.advertised.is_none();
-        if is_standalone && let Some((planned, parts)) = self.planned.zip(self.parts.as_ref()) {
+        if self.is_standalone()
+            && let Some((planned, parts)) = self.planned.zip(self.parts.as_ref())
+        {
             planned_scheme::set_before_serving(self, planned, parts.metadata.as_ref(), gateway)
                 .await?;
             parts.tell_survival(settings.notify).await?;
@@ -318,9 +325,21 @@ impl Duties for OpenServer {
     }
 
     async fn attend(&self, gateway: Option<&Gateway>) -> Fatal {
-        match self.parts.as_ref().zip(gateway) {
-            Some((parts, gateway)) => parts.until_failed(gateway).await,
-            None => pending().await,
+        let Some((parts, gateway)) = self.parts.as_ref().zip(gateway) else {
+            return pending().await;
+        };
+        // The node of a member erases its disks, because the identity has to move first.
+        let Some(eraser) = self
+            .services
+            .eraser
+            .as_ref()
+            .filter(|_| self.is_standalone())
+        else {
+            return parts.until_failed(gateway).await;
+        };
+        tokio::select! {
+            failure = parts.until_failed(gateway) => failure,
+            never = eraser.erase_removed_disks(None, self.world.clock.as_ref()) => match never {},
         }
     }
 
@@ -396,6 +415,7 @@ fn check_directories(settings: &ServerSettings) -> Result<(), Fatal> {
         }
     }
     file_permissions::check(dirs)?;
+    erasure::refuse_removed_node(dirs, settings.master_key_file.as_deref())?;
     FastDirs::check(&settings.fast_dirs, dirs)
 }
 
@@ -496,8 +516,11 @@ impl RootChoice {
             !dirs.contains(dir) && parts.dirs.has_copy(dir) && !dir_probe::is_hung(dir)
         });
         dirs.extend(fast);
+        let master = startup_calls::master_key(parts.metadata.as_ref())
+            .await
+            .ok();
         for dir in &dirs {
-            root.keep(dir);
+            root.keep(dir, source, master.as_ref());
             source.keep(dir);
         }
         // MinIO's volume shows that the disk is mounted.

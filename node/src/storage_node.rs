@@ -21,19 +21,19 @@ use cairn_dirs::fast_dirs::FastDirs;
 use cairn_dirs::growth::SchemeChoice;
 use cairn_dirs::hung_dirs::{self, Needed};
 use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, State};
-use cairn_dirs::identity::{self, Directories, new_store};
+use cairn_dirs::identity::{self, Directories, new_store, sealed};
 use cairn_dirs::metadata_keeper::Voter;
 use cairn_dirs::service_record::ServiceRecord;
 use cairn_dirs::world::World;
-use cairn_dirs::{data_dirs, file_permissions, master_key};
+use cairn_dirs::{data_dirs, erasure, file_permissions, master_key};
 use cairn_gateway::Gateway;
 use cairn_host::Fatal;
+use cairn_keys::MasterKey;
 use cairn_membership::{IfUnreached, NewMachine, Newcomer, join, returning};
 use cairn_metadata::raft::RaftSettings;
 use cairn_recovery::restore;
 use cairn_rpc::quic::{Role, Roles};
 
-use crate::outdated_options;
 use crate::process::{
     Backend, ClientPort, ClusterNode, Duties, LocalServices, NodePort, OpenReplica, Process,
     check_key,
@@ -41,6 +41,7 @@ use crate::process::{
 use crate::settings::StorageNodeSettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
+use crate::{outdated_options, root_copies};
 
 /// Why a voter without a journal does not start.
 const VOTE_LOST: &str = "its metadata is lost, and it knows too few other voters to rebuild it. Remove the node from the cluster, empty the directory, and join again";
@@ -61,9 +62,17 @@ async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fata
     let mut signals = Signals::listen()?;
     file_permissions::check(&settings.dirs)?;
     FastDirs::check(&settings.fast_dirs, &settings.dirs)?;
+    let key_file = settings.master_key_file.as_deref();
+    erasure::refuse_removed_node(&settings.dirs, key_file)?;
+    let given = match master_key::given_for(key_file, &settings.dirs) {
+        // Without metadata, only a former voter needs the key, to open its identity.
+        Err(_) if !settings.is_voter && !settings.is_founder => None,
+        given => given?,
+    };
+    sealed::note_supplied(given.as_ref());
     let node_dir = tokio::select! {
         node_dir = async {
-            let found = node_dir(&settings, &world).await?;
+            let found = node_dir(&settings, given.as_ref(), &world).await?;
             returning::resume(found, &settings.advertised, &settings.join.peers, &world).await
         } => node_dir?,
         () = signals.until_stop(None) => return Ok(()),
@@ -71,7 +80,8 @@ async fn run_until_stopped(mut settings: StorageNodeSettings) -> Result<(), Fata
     let profile = node_dir.profile.clone();
     let directories = Directories::of_member(&settings.dirs, profile.cluster.0, profile.node)?;
     let directories = directories.with_hung(hung);
-    let services = open(&settings, &directories, &node_dir, &world).await?;
+    let services = open(&settings, &directories, &node_dir, given, &world).await?;
+    let _socket = sealed::socket::serve(&[directories.first()?.to_path_buf()], &world.clock);
     let traces = Traces::new(
         settings.traces.as_ref(),
         "cairn-storage-node",
@@ -129,6 +139,11 @@ impl Duties for NodeDuties<'_> {
         let (metadata, clock) = (node.member.metadata.as_ref(), world.clock.as_ref());
         let asked = &settings.founding;
         outdated_options::warn_when_known(metadata, asked.coding, asked.domain, clock).await;
+        if self.services.metadata.is_some() {
+            let first = [self.directories.first()?.to_path_buf()];
+            let root = root_copies::write(&first, metadata, clock).await;
+            match root_copies::follow(root, &first, metadata, clock).await {}
+        }
         Ok(())
     }
 
@@ -143,7 +158,11 @@ impl Duties for NodeDuties<'_> {
 }
 
 /// Opens the identity of the node. Founds or joins a cluster if there is none yet.
-async fn node_dir(settings: &StorageNodeSettings, world: &World) -> Result<NodeDir, Fatal> {
+async fn node_dir(
+    settings: &StorageNodeSettings,
+    given: Option<&MasterKey>,
+    world: &World,
+) -> Result<NodeDir, Fatal> {
     let first = settings.dirs.first().map(PathBuf::as_path);
     let first = first.ok_or_else(|| Fatal::new("storage-node", "no directory"))?;
     let mut roles = vec![Role::StorageNode];
@@ -172,16 +191,11 @@ async fn node_dir(settings: &StorageNodeSettings, world: &World) -> Result<NodeD
         founding::check_first(&settings.founding.issue)?;
         return founding::draw(first, roles, &settings.zone, world);
     }
-    let master_key = if is_nobody && roles.has(Role::MetadataVoter) {
-        master_key::given(settings.master_key_file.as_deref())?
-    } else {
-        None
-    };
     let newcomer = Newcomer {
         roles,
         zone: &settings.zone,
         addresses: Some(&addresses(settings)),
-        master_key: master_key.as_ref(),
+        master_key: given.filter(|_| is_nobody && roles.has(Role::MetadataVoter)),
         settings: &settings.join,
         if_unreached: IfUnreached::Fail,
         machine: new_store::lacks_identity(first).then(|| NewMachine {
@@ -213,6 +227,7 @@ async fn open(
     settings: &StorageNodeSettings,
     directories: &Directories,
     node_dir: &NodeDir,
+    given: Option<MasterKey>,
     world: &World,
 ) -> Result<LocalServices, Fatal> {
     let budget = ProcessBudget::establish(settings.memory, directories.count());
@@ -227,7 +242,16 @@ async fn open(
     )?;
     let mut services = LocalServices::new(storage, budget);
     if node_dir.profile.roles.has(Role::MetadataVoter) {
-        open_replica(&mut services, directories, &fast, settings, node_dir, world).await?;
+        open_replica(
+            &mut services,
+            directories,
+            &fast,
+            settings,
+            node_dir,
+            given,
+            world,
+        )
+        .await?;
     } else {
         restore::put_copies_aside(&fast.with_metadata(&[]));
     }
@@ -245,6 +269,7 @@ async fn open_replica(
     fast: &FastDirs,
     options: &StorageNodeSettings,
     node_dir: &NodeDir,
+    given: Option<MasterKey>,
     world: &World,
 ) -> Result<(), Fatal> {
     let mut settings = RaftSettings::new(directories.cluster, directories.node.0);
@@ -253,7 +278,6 @@ async fn open_replica(
     // The other voters have copies too, so the first directory is enough.
     let first = vec![directories.first()?.to_path_buf()];
     let first = Directories::new(directories.identity(), first);
-    let given = master_key::given(options.master_key_file.as_deref())?;
     let voter = Voter {
         settings,
         data: first.paths.clone(),

@@ -61,6 +61,7 @@ fn a_refused_join_changes_nothing_and_keeps_its_token() {
     two.stop();
     second.arguments.clear();
     second.add_arguments(&["--advertise", &taken, "--node-listen", &own]);
+    second.add_arguments(&["--master-key-file", &text(&right)]);
     let _two = second.launch();
     second.wait_for_output("so they keep calling");
     let cluster = one.wait_for_members(2, 2);

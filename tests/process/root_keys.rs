@@ -78,7 +78,7 @@ fn metadata_that_is_restored_without_the_files_beside_it_follows_them_too() {
     let store = dir.display().to_string();
     run(&["admin", "--dir", &store, "backup"], &[&backup]);
     server.stop();
-    for name in ["root-credentials", "root-credentials-from-minio"] {
+    for name in ["cairn-root-keys", "cairn-follows-minio"] {
         std::fs::remove_file(dir.join(name)).unwrap();
     }
     run(&["restore", "--backup"], &[&backup, &dir]);
@@ -104,7 +104,7 @@ fn a_restart_with_old_variables_or_an_old_file_revives_no_root_keys() {
     let mut site = Site::new(1);
     start(&mut site, MINIO, LEAKED).stop();
     let file = site.directories[0].join("root-credentials");
-    let old_file = std::fs::read(&file).unwrap();
+    let old_file = format!("{}\n{}\n", LEAKED.0, LEAKED.1);
     assert_eq!(accepted(&mut site, CURRENT), [false, true]);
     for names in [MINIO, CAIRN] {
         std::fs::write(&file, &old_file).unwrap();

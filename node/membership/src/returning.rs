@@ -148,6 +148,7 @@ pub(super) async fn grant_token(
         digest: digest(given),
         roles: node.roles,
         lifetime_ms: TOKEN_MS,
+        creator: node.node,
     });
     let reply = metadata.propose(0, 0, command).await;
     reply.map(drop).map_err(|error| error.to_string())
@@ -196,6 +197,29 @@ pub async fn until_superseded(member: &Member, own: &Metadata, world: &World) ->
     }
 }
 
+/// Returns when this node has applied its own removal, and another voter confirms that its vote is not needed any more.
+pub async fn until_removed(member: &Member, own: &Metadata, world: &World) {
+    // A new replica replays a time before its admission, so a missing row counts only after the row was there.
+    let mut was_listed = false;
+    loop {
+        if let Some(members) = own.members_applied().await {
+            let is_listed = members.nodes.iter().any(|row| row.node == member.node.0);
+            was_listed |= is_listed;
+            if was_listed
+                && !is_listed
+                && let Ok(token) = member.node_dir(|node_dir| own_token(node_dir))
+            {
+                let generation = own.history(member.node).generation;
+                let mut answers = histories(&token, member.node, world).await.into_iter();
+                if answers.any(|(_, told)| told.is_removed && told.generation == generation) {
+                    return;
+                }
+            }
+        }
+        world.clock.next_round(ASK_EVERY).await;
+    }
+}
+
 /// Whether the answer of another voter shows a restore. A generation can also begin with all voters, and a voter that
 /// is behind may not know a new one.
 fn supersedes(told: History, own: History) -> bool {
@@ -218,6 +242,7 @@ mod tests {
         let history = |generation, keeps_metadata| History {
             generation,
             keeps_metadata,
+            is_removed: false,
         };
         assert!(supersedes(history(2, false), history(1, true)));
         for (told, own) in [

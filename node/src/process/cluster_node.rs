@@ -1,12 +1,13 @@
 //! A process on the network of its cluster: the calls that each role answers, and its background work.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cairn_dirs::data_dirs;
 use cairn_dirs::growth::SchemeChoice;
 use cairn_dirs::identity::node_dir::{NodeAddresses, NodeDir, State};
+use cairn_dirs::metadata_keeper::MetadataKeeper;
 use cairn_dirs::world::World;
 use cairn_gateway::{GatewayBuilder, Settings as S3Settings};
 use cairn_host::Fatal;
@@ -28,6 +29,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::LocalServices;
+use super::removal::Eraser;
 use crate::settings::BuildName;
 use crate::{Notice, Notify};
 
@@ -59,6 +61,10 @@ pub(crate) struct ClusterNode {
     pub(super) metadata: Option<Arc<Metadata>>,
     pub(crate) address: String,
     locator: Arc<Locator>,
+    keeper: Option<Arc<MetadataKeeper>>,
+    eraser: Option<Eraser>,
+    /// Whether the cluster has removed this voter, so that its directories are erased when they are closed.
+    is_removed: AtomicBool,
 }
 
 impl ClusterNode {
@@ -120,6 +126,9 @@ impl ClusterNode {
             metadata,
             address,
             locator,
+            keeper: services.and_then(|services| services.keeper.clone()),
+            eraser: services.and_then(|services| services.eraser.clone()),
+            is_removed: AtomicBool::new(false),
         })
     }
 
@@ -172,7 +181,7 @@ impl ClusterNode {
         ]
     }
 
-    /// Serves the cluster for as long as the future is polled.
+    /// Serves the cluster for as long as the future is polled, or until the cluster has removed this voter.
     pub(crate) async fn serve(&self, world: &World) -> Result<(), Fatal> {
         let Some(storage) = &self.storage else {
             return tokio::join!(self.member.keep(None, async |_| ()), self.locator.keep()).1;
@@ -191,14 +200,54 @@ impl ClusterNode {
             tokio::join!(report, upkeep, links, self.give_way_while_slow(world));
             Ok(())
         };
-        let key = watch_key(own, world);
+        let key = self.watch_key(world);
         let history = async {
             match own {
                 Some(own) => Err(returning::until_superseded(&self.member, own, world).await),
                 None => Ok(()),
             }
         };
-        tokio::try_join!(keep, beside, key, history, self.locator.keep()).map(drop)
+        let work = async { tokio::try_join!(keep, beside, key, history, self.locator.keep()) };
+        tokio::select! {
+            worked = work => worked.map(drop),
+            () = self.until_removed(world) => Ok(()),
+        }
+    }
+
+    /// Erases the removed disks of a voter. Returns when the node itself is removed.
+    async fn until_removed(&self, world: &World) {
+        let Some((own, eraser)) = self.metadata.as_ref().zip(self.eraser.as_ref()) else {
+            return std::future::pending().await;
+        };
+        tokio::select! {
+            never = eraser.erase_removed_disks(Some(&*self.member), world.clock.as_ref()) => match never {},
+            () = returning::until_removed(&self.member, own, world) => {}
+        }
+        self.is_removed.store(true, Ordering::Relaxed);
+    }
+
+    /// Checks the master key again for as long as the future is polled, because a new replica may not have the check value
+    /// yet. Keeps the node's private keys sealed with a supplied key. Returns only if the key is wrong.
+    async fn watch_key(&self, world: &World) -> Result<(), Fatal> {
+        let (mut sealed_with, mut has_warned) = (None, false);
+        loop {
+            self.metadata.as_deref().map_or(Ok(()), check_key)?;
+            let key = self
+                .keeper
+                .as_ref()
+                .and_then(|keeper| keeper.key_for_sealing());
+            if let Some(key) = key.filter(|key| sealed_with != Some(key.check_value())) {
+                match self.member.node_dir(|node_dir| node_dir.seal_keys(&key)) {
+                    Ok(()) => sealed_with = Some(key.check_value()),
+                    Err(_) if has_warned => {}
+                    Err(error) => {
+                        tracing::error!(%error, "the private keys of this node could not be sealed, and will be tried again");
+                        has_warned = true;
+                    }
+                }
+            }
+            world.clock.next_round(KEY_CHECK_EVERY).await;
+        }
     }
 
     /// Registers the address and the disks of this node if `members` do not contain them yet. Records that the node is
@@ -282,7 +331,11 @@ impl ClusterNode {
         self.step_down().await;
         self.member.leave().await;
         let host = self.metadata.as_ref().map(|metadata| metadata.host());
-        data_dirs::close(host, Arc::clone(storage)).await
+        let closed = data_dirs::close(host, Arc::clone(storage)).await;
+        match &self.eraser {
+            Some(eraser) if self.is_removed.load(Ordering::Relaxed) => eraser.erase_node(),
+            _ => closed,
+        }
     }
 }
 
@@ -290,15 +343,6 @@ impl ClusterNode {
 pub(crate) fn check_key(metadata: &Metadata) -> Result<(), Fatal> {
     let checked = metadata.check_key(false);
     checked.map_err(|error| Fatal::new("master key", error))
-}
-
-/// Checks the master key again for as long as the future is polled, because a new replica may not have the check value
-/// yet. Returns only if the key is wrong.
-async fn watch_key(metadata: Option<&Metadata>, world: &World) -> Result<(), Fatal> {
-    loop {
-        metadata.map_or(Ok(()), check_key)?;
-        world.clock.next_round(KEY_CHECK_EVERY).await;
-    }
 }
 
 /// Adds the calls that every storage node answers.

@@ -46,7 +46,9 @@ async fn find(
     let root = root.ok_or_else(|| Fatal::new("metadata", "there is no root user yet"))?;
     let given = match root.source {
         KeySource::Minio => Credentials::unchecked_from_environment(),
-        KeySource::Other | KeySource::Unknown => Credentials::from_environment(),
+        KeySource::Generated | KeySource::Supplied | KeySource::Other | KeySource::Unknown => {
+            Credentials::from_environment()
+        }
     };
     // Variables with replaced keys are the normal state after `cairn root-keys`.
     if matches!(given, Ok(Some(given)) if given != root.credentials && !root.has_replaced(&given)) {

@@ -8,22 +8,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use cairn_declarations::{buckets, users};
-use cairn_dirs::credentials::{self, Credentials};
+use cairn_declarations::buckets;
+use cairn_dirs::credentials::Credentials;
 use cairn_dirs::growth::SchemeChoice;
 use cairn_gateway::Gateway;
-use cairn_host::{Fatal, background_files};
-use cairn_membership::{REFRESH_EVERY, predecessor};
+use cairn_host::Fatal;
+use cairn_membership::predecessor;
 use cairn_metadata::Metadata;
 use cairn_rpc::MetadataService;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 
 use super::membership::Membership;
 use super::{OpenServer, ignored_keys, planned_scheme, survival};
 use crate::process::{ClientPort, ClusterNode, Duties, NodePort};
 use crate::traces::Traces;
-use crate::{arrival, outdated_options};
+use crate::{arrival, outdated_options, root_copies};
 
 /// How long the start waits for the cluster, so that `cairn admin --dir` and `--buckets` work once the server is ready.
 const CLUSTER_WITHIN: Duration = Duration::from_secs(3);
@@ -133,7 +132,8 @@ async fn follow(
 ) -> Infallible {
     let settings = &server.settings;
     let clock = server.world.clock.as_ref();
-    let mut root = copy_root(server, metadata).await;
+    let dirs = &server.directories.paths;
+    let root = root_copies::write(dirs, metadata, clock).await;
     if matches!(Credentials::from_environment(), Ok(Some(given)) if given != root) {
         tracing::warn!(
             "ignoring the keys of root in the environment: the cluster has others, which only `cairn root-keys DIR` replaces"
@@ -156,43 +156,6 @@ async fn follow(
             tracing::warn!(%error, "the cluster did not say what it survives");
         }
     };
-    let watch = async {
-        let mut copied: Option<Bytes> = None;
-        loop {
-            clock.next_round(REFRESH_EVERY).await;
-            if let Ok(stored) = users::sealed_secret(metadata, &root.access_key).await
-                && (stored.is_none() || stored != copied)
-            {
-                root = copy_root(server, metadata).await;
-                copied = stored;
-            }
-        }
-    };
-    let ((), never) = tokio::join!(tell, watch);
+    let ((), never) = tokio::join!(tell, root_copies::follow(root, dirs, metadata, clock));
     never
-}
-
-/// Waits for the credentials of root, and writes them to the directories for `cairn admin --dir`.
-async fn copy_root(server: &OpenServer, metadata: &dyn MetadataService) -> Credentials {
-    loop {
-        if let Ok(Some(root)) = users::root(metadata).await {
-            let (writing, mut written) = mpsc::channel::<()>(1);
-            for dir in &server.directories.paths {
-                let (dir, copy, writing) = (dir.clone(), root.clone(), writing.clone());
-                background_files::keep(dir.join(credentials::FILE), move || {
-                    let _until_done = &writing;
-                    copy.keep(&dir);
-                    Ok(())
-                });
-            }
-            drop(writing);
-            // A disk that hangs must not keep later credentials from the other directories.
-            tokio::select! {
-                _ = written.recv() => {}
-                () = server.world.clock.sleep(CLUSTER_WITHIN) => {}
-            }
-            return root;
-        }
-        server.world.clock.sleep(REFRESH_EVERY).await;
-    }
 }

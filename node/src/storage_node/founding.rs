@@ -115,8 +115,17 @@ pub(super) async fn found(
     let known = users::root(metadata).await?;
     // No key has been revoked before the founding ends.
     let (root, origin) = Credentials::find(first, known, KeySource::Other, &|_| false, entropy)?;
-    users::ensure_root(metadata, &root, KeySource::Other, entropy).await?;
-    root.keep(first);
+    let source = match origin {
+        Origin::Environment | Origin::MinioVariables => KeySource::Supplied,
+        Origin::Generated => KeySource::Generated,
+        Origin::Kept | Origin::Edited => KeySource::Other,
+    };
+    users::ensure_root(metadata, &root, source, entropy).await?;
+    root.keep(
+        first,
+        source,
+        Some(&startup_calls::master_key(metadata).await?),
+    );
     if origin == Origin::Generated {
         notify(&Notice::RootGenerated {
             dir: first,
@@ -193,7 +202,14 @@ pub(crate) async fn introduce(
     }
     let mut secret = [0; 32];
     entropy.fill(&mut secret);
-    put_token(metadata, &secret, Roles::of(&Role::ALL), TOKEN_MS).await?;
+    put_token(
+        metadata,
+        NodeId(row.node),
+        &secret,
+        Roles::of(&Role::ALL),
+        TOKEN_MS,
+    )
+    .await?;
     let command = Command::RegisterNode(RegisterNode {
         token: digest(&secret),
         node: Some(row),

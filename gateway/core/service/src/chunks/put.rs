@@ -46,8 +46,8 @@ impl Service {
     /// stored.
     ///
     /// # Errors
-    /// `BadDigest`, `IncompleteBody` and `InvalidRequest` for a body with another hash or length; `SlowDown`,
-    /// `QuotaExceeded`, `InsufficientStorage`, `ServiceUnavailable`.
+    /// `BadDigest`, `IncompleteBody` and `InvalidRequest` for a body with another hash or length; `InvalidRequest` in a
+    /// store that encrypts by default; `SlowDown`, `QuotaExceeded`, `InsufficientStorage`, `ServiceUnavailable`.
     pub async fn put_chunk(
         &self,
         user: &User,
@@ -70,6 +70,12 @@ impl Service {
         length: u64,
         frames: impl Frames,
     ) -> Result<StoredChunk, S3Error> {
+        // A chunk is shared and named by the hash of its clear text, so it cannot be encrypted like an object.
+        if self.encrypts_by_default().await? {
+            let message = "This store encrypts all new data, which is impossible for a chunk of the chunk API. \
+                           Upload the object over the S3 API.";
+            return Err(S3Error::because(Code::InvalidRequest, message));
+        }
         // A shortcut for stored chunks would show in the time, the answer and the quota.
         let is_confined = target.is_some_and(|target| target.is_confined);
         let mut terms = LeaseTerms {
