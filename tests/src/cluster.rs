@@ -103,7 +103,7 @@ impl Cluster {
     /// The cluster does not start. The message contains its output.
     #[must_use]
     pub fn of_binary(binary: &Path, voters: usize) -> Self {
-        Self::of_nodes(binary, voters, &[])
+        Self::of_nodes(binary, voters, &[], &[])
     }
 
     /// Starts a cluster whose processes have these environment variables.
@@ -112,12 +112,26 @@ impl Cluster {
     /// The cluster does not start. The message contains its output.
     #[must_use]
     pub fn in_environment(variables: &[(&str, &str)]) -> Self {
-        Self::of_nodes(binary::cairn(), VOTERS, variables)
+        Self::of_nodes(binary::cairn(), VOTERS, variables, &[])
     }
 
-    fn of_nodes(binary: &Path, voters: usize, variables: &[(&str, &str)]) -> Self {
+    /// Starts a cluster with more arguments for `cairn dev cluster`.
+    ///
+    /// # Panics
+    /// The cluster does not start. The message contains its output.
+    #[must_use]
+    pub fn with_arguments(arguments: &[String]) -> Self {
+        Self::of_nodes(binary::cairn(), VOTERS, &[], arguments)
+    }
+
+    fn of_nodes(
+        binary: &Path,
+        voters: usize,
+        variables: &[(&str, &str)],
+        arguments: &[String],
+    ) -> Self {
         let mut cluster = eventually("a cluster has ports of its own", HANG_LIMIT, || {
-            let mut cluster = Self::launch_new(binary, voters, variables);
+            let mut cluster = Self::launch_new(binary, voters, variables, arguments);
             let file = cluster.directory.join(planned_ports::FILE);
             let plan = eventually("the cluster is planned", HANG_LIMIT, || {
                 std::fs::read(&file).map_err(|why| why.to_string())
@@ -130,7 +144,12 @@ impl Cluster {
         cluster
     }
 
-    fn launch_new(binary: &Path, voters: usize, variables: &[(&str, &str)]) -> Self {
+    fn launch_new(
+        binary: &Path,
+        voters: usize,
+        variables: &[(&str, &str)],
+        arguments: &[String],
+    ) -> Self {
         let home = home();
         let directory = home.path().join("cluster");
         let mut command = Command::new(binary);
@@ -138,6 +157,7 @@ impl Cluster {
         command.args(["--nodes", &NODES.to_string()]);
         command.args(["--gateways", &GATEWAYS.to_string()]);
         command.args(["--voters", &voters.to_string()]);
+        command.args(arguments);
         without_settings(&mut command);
         command.envs(variables.iter().copied());
         Self::launch(home, directory, command)
