@@ -21,7 +21,8 @@ use cairn_world::lock;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
-    Batch, Change, OldFiles, OrderedStore, Scan, See, StoreError, StoreImage, StoredTable, View,
+    Batch, Change, OldFiles, OrderedStore, RewritePace, Scan, See, StoreError, StoreImage,
+    StoredTable, View,
 };
 
 /// The number of slots. Together they hold at most 40 MiB.
@@ -198,8 +199,8 @@ impl OrderedStore for CachedRows {
         self.engine.saved_view()
     }
 
-    fn rewrite(&self, kind: u8) -> Result<OldFiles, StoreError> {
-        self.engine.rewrite(kind)
+    fn rewrite(&self, pace: &Arc<RewritePace>) -> Result<OldFiles, StoreError> {
+        self.engine.rewrite(pace)
     }
 
     fn export(&self) -> Result<StoreImage, StoreError> {

@@ -23,6 +23,7 @@ mod image;
 pub mod lsm_engine;
 pub mod memory;
 mod overlay;
+mod rewrite_pace;
 #[cfg(test)]
 mod sled_engine;
 #[cfg(test)]
@@ -33,6 +34,7 @@ pub use image::{ImageSource, StoreImage, StoredTable, TableSum};
 pub use lsm_engine::{LsmSettings, LsmStore};
 pub use memory::MemoryStore;
 pub use overlay::BatchOverlay;
+pub use rewrite_pace::RewritePace;
 
 use bytes::Bytes;
 use cairn_world::ErrorMessage;
@@ -192,12 +194,13 @@ pub trait OrderedStore: Send + Sync + 'static {
     }
 
     /// Writes the rows again, so that no file contains values that were replaced or removed before
-    /// the call. Rows that are stored apart from the rows of `kind` are left out. This takes as long
-    /// as reading and writing all rows.
+    /// the call. This takes as long as reading and writing all rows. `pace` applies to all but short
+    /// merges.
     ///
     /// # Errors
-    /// The errors of the engine. They are permanent, except if a view stays open for too long.
-    fn rewrite(&self, _kind: u8) -> Result<OldFiles, StoreError> {
+    /// The errors of the engine. They are permanent, except if a view stays open for too long, or
+    /// if the rewrite is cancelled.
+    fn rewrite(&self, _pace: &Arc<RewritePace>) -> Result<OldFiles, StoreError> {
         Ok(OldFiles::default())
     }
 

@@ -45,7 +45,8 @@ use self::reclaiming::keep_reclaiming;
 use self::saved::SavedView;
 use self::slow_scans::TimedScan;
 use crate::{
-    Batch, OldFiles, OrderedStore, Row, Scan, See, StoreError, StoreImage, StoredTable, View,
+    Batch, OldFiles, OrderedStore, RewritePace, Row, Scan, See, StoreError, StoreImage,
+    StoredTable, View,
 };
 use bytes::Bytes;
 use cairn_world::ErrorMessage;
@@ -203,6 +204,8 @@ impl OrderedStore for LsmStore {
 
     fn persist(&self) -> Result<(), StoreError> {
         self.0.engine.save()?;
+        // This removes the replaced files whose last view has ended since the last merge.
+        self.0.engine.settle(Ok(()))?;
         self.0.wake();
         Ok(())
     }
@@ -214,11 +217,10 @@ impl OrderedStore for LsmStore {
         Ok(Box::new(SavedView { tables, open }))
     }
 
-    fn rewrite(&self, kind: u8) -> Result<OldFiles, StoreError> {
-        let engine = &self.0.engine;
-        let old = engine.rewrite(engine.trees.of(&[kind]))?;
+    fn rewrite(&self, pace: &Arc<RewritePace>) -> Result<OldFiles, StoreError> {
+        let old = self.0.engine.rewrite(pace);
         self.0.wake();
-        Ok(old)
+        old
     }
 
     fn export(&self) -> Result<StoreImage, StoreError> {

@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cairn_store::{
-    Batch, OldFiles, OrderedStore, Scan, See, StoreError, StoreImage, StoredTable, View,
+    Batch, OldFiles, OrderedStore, RewritePace, Scan, See, StoreError, StoreImage, StoredTable,
+    View,
 };
 use cairn_world::lock;
 use cairn_world::real::ThreadProgress;
@@ -135,8 +136,8 @@ impl OrderedStore for WatchedStore {
         self.store.saved_view()
     }
 
-    fn rewrite(&self, kind: u8) -> Result<OldFiles, StoreError> {
-        self.store.rewrite(kind)
+    fn rewrite(&self, pace: &Arc<RewritePace>) -> Result<OldFiles, StoreError> {
+        self.store.rewrite(pace)
     }
 
     fn export(&self) -> Result<StoreImage, StoreError> {

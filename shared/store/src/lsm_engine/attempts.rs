@@ -30,7 +30,7 @@ impl Tree {
             let _merging = lock(&self.merging);
             // A second merge may have replaced new tables that views still read.
             if self.lsm.current_version().id() <= version + 1 {
-                self.remove_unfinished(first_table);
+                self.remove_unfinished(first_table, BTreeSet::new());
             }
         }
         self.note_blob_files();
@@ -63,7 +63,7 @@ impl Tree {
         let shortage = merged.clone().err().filter(|error| is_shortage(error));
         if shortage.is_some() {
             let _flushing = self.lsm.get_flush_lock();
-            self.remove_unfinished(first_table);
+            self.remove_unfinished(first_table, BTreeSet::new());
         }
         *lock(&self.merge_shortage) = shortage;
         merged
@@ -75,12 +75,12 @@ impl Tree {
         shortage.filter(|_| self.lsm.l0_run_count() >= RUNS_MAX)
     }
 
-    /// Removes the tables from number `first` on that are not part of the tree. No flush or merge may be in progress.
-    fn remove_unfinished(&self, first: u64) {
-        let version = self.lsm.current_version();
-        let in_tree: BTreeSet<u64> = version.iter_tables().map(Table::id).collect();
+    /// Removes the tables from number `first` on that are neither `finished` nor part of the tree. No flush or merge may be
+    /// in progress.
+    pub(super) fn remove_unfinished(&self, first: u64, mut finished: BTreeSet<u64>) {
+        finished.extend(self.lsm.current_version().iter_tables().map(Table::id));
         let tables = self.lsm.tree_config().path.join(TABLES);
-        for table in (first..self.lsm.next_table_id()).filter(|table| !in_tree.contains(table)) {
+        for table in (first..self.lsm.next_table_id()).filter(|table| !finished.contains(table)) {
             // The attempt may have ended before it created the file.
             let _ = files::remove(&tables.join(table.to_string()));
         }

@@ -19,6 +19,7 @@ use lsm_tree::{
 
 use super::LsmSettings;
 use super::checkpoint::Checkpoint;
+use super::rewriting::PaceFilters;
 use super::slow_scans::SlowScans;
 use crate::StoreError;
 use crate::bounds::{self, Span};
@@ -275,6 +276,7 @@ fn tuned(config: Config, layout: ValueLayout) -> Config {
     let bloom = FilterPolicyEntry::Bloom;
     config
         .with_kv_separation((layout == ValueLayout::InBlobFiles).then_some(separation))
+        .with_compaction_filter_factory(Some(Arc::new(PaceFilters)))
         .index_block_pinning_policy(PinningPolicy::new([true, false]))
         .index_block_partitioning_policy(PinningPolicy::new([false, true]))
         .filter_block_partitioning_policy(PinningPolicy::new([false, true]))

@@ -56,8 +56,7 @@ fn an_import_copies_only_the_tables_that_the_former_store_lacks() {
     };
     // The image outlives the tables of the store.
     write(&lsm, 100);
-    lsm.store().rewrite(b'a').unwrap();
-    lsm.store().rewrite(b'b').unwrap();
+    lsm.store().rewrite(&Arc::default()).unwrap();
     assert_eq!(rows(&*source.image.view), expected);
 
     let dir = tempfile::tempdir().unwrap();

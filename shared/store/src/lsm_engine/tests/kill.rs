@@ -104,7 +104,7 @@ fn write_until_killed(dir: &Path, settings: LsmSettings) -> ! {
     // The kill also meets merges and moves of values.
     std::thread::spawn(move || {
         loop {
-            reclaiming.rewrite(b'r').unwrap();
+            reclaiming.rewrite(&Arc::default()).unwrap();
             std::thread::sleep(Duration::from_millis(10));
         }
     });
