@@ -39,6 +39,10 @@ impl HealthReports {
         others.insert(node, (now, health));
     }
 
+    pub(crate) fn own_board(&self) -> Option<&HealthBoard> {
+        self.own.as_ref().map(|(_, board)| board.as_ref())
+    }
+
     /// Whether this process has a fault.
     pub(crate) fn has_own_fault(&self, now: Duration) -> bool {
         let own = self.own.as_ref();

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`secret_keys`] | introduces the master key, encrypts secret keys that are in clear text |
 //! | [`clear_text`] | on every voter: replaces the files that contain secret keys in clear text |
+//! | [`erasure`] | on every replica: replaces the files that contain deleted data |
 //! | [`voters`] | adds and removes voters; the nodes of a cluster start it |
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use crate::service::Metadata;
 use secret_keys::SecretKeys;
 
 mod clear_text;
+mod erasure;
 mod key_copies;
 mod secret_keys;
 pub mod voters;
@@ -61,6 +63,7 @@ impl Planner {
                 tasks.run(stop.clone()),
                 secret_keys.run(stop.clone()),
                 clear_text::run(&metadata, stop.clone()),
+                erasure::run(&metadata),
             )
         };
         tokio::select! {

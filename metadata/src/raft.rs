@@ -127,7 +127,9 @@ pub use offline::OfflineRows;
 pub use origin::SnapshotOrigin;
 pub(crate) use readers::ReadKind;
 pub(crate) use reads::{Freshness, OnLag};
+pub(crate) use renewal::Renewal;
 pub(crate) use room::Room;
+pub(crate) use rows::Residue;
 pub use rows::{RunningHash, StateHash};
 pub use salvage::{Assessment, Condition, Damage, Loss, Remedy};
 pub use set_aside::{
@@ -159,6 +161,8 @@ pub struct Applied {
     pub changes: Batch,
     /// The result of each entry, in order.
     pub entries: Vec<AppliedEntry>,
+    /// Whether the entries have deleted or replaced data that must leave the files of the member in time.
+    pub has_deleted: bool,
 }
 
 /// The state machine has a bug, or its rows are damaged. The member stops. A refused request is not an error but a

@@ -13,6 +13,9 @@ mod cluster;
 #[path = "raft_cluster/delays.rs"]
 mod delays;
 #[cfg(test)]
+#[path = "raft_cluster/erasure.rs"]
+mod erasure;
+#[cfg(test)]
 #[path = "raft_cluster/failover.rs"]
 mod failover;
 #[cfg(test)]

@@ -250,6 +250,7 @@ mod tests {
             change_log: Some(ChangeLogStatus {
                 changes: 8,
                 oldest_ms: 3_000,
+                bytes: 0,
             }),
             ..StatusAnswer::default()
         }

@@ -89,6 +89,15 @@ impl Shelf {
         self.tables.sums()
     }
 
+    /// Whether a table is left that no usable checkpoint has. A transfer or a backup keeps such tables while it runs.
+    #[must_use]
+    pub fn has_surplus_tables(&self) -> bool {
+        let snapshots = self.snapshots();
+        let manifests = || snapshots.iter().filter_map(SnapshotHandle::manifest);
+        let is_surplus = |sum| !manifests().any(|manifest| manifest.has(sum));
+        self.tables().into_iter().any(is_surplus)
+    }
+
     /// Verifies a table on all replicas of the disk, and in the store if that has it. Replaces damaged copies with a good one.
     ///
     /// # Errors

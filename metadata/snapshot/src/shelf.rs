@@ -198,6 +198,16 @@ impl Shelf {
         self.state().distrust(snapshot.name());
     }
 
+    /// Whether a damaged file of rows is kept for inspection.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn has_distrusted_rows(&self) -> std::io::Result<bool> {
+        let (files, usable) = (self.disk.list(&self.dir)?, self.snapshots());
+        let is_usable = |file: &str| usable.iter().any(|one| one.name().ends_with(file));
+        Ok((files.iter()).any(|file| file.starts_with(ROWS) && !is_usable(file)))
+    }
+
     /// Stops using the snapshots in which damage was found.
     pub fn distrust_damaged(&self) {
         for snapshot in self.snapshots().iter().filter(|one| one.is_damaged()) {

@@ -27,6 +27,8 @@ pub(super) struct ExecutedSlice {
     /// The merged changes of the entries.
     pub(super) changes: Arc<Batch>,
     pub(super) effects: Vec<(LogPosition, Effect)>,
+    /// See [`Applied::has_deleted`].
+    pub(super) has_deleted: bool,
 }
 
 /// The second stage. It must have committed the changes to the store when it returns.
@@ -139,6 +141,7 @@ fn execute(
     Ok(ExecutedSlice {
         changes: Arc::new(applied.changes),
         effects: entries.iter().map(effect).collect(),
+        has_deleted: applied.has_deleted,
     })
 }
 

@@ -10,48 +10,102 @@
 //! A crash at any time is harmless, because the next attempt begins from the start.
 
 use bytes::Bytes;
-use cairn_store::StoreError;
-use cairn_world::ErrorMessage;
+use cairn_store::{RewritePace, StoreError};
+use cairn_world::{Disk as _, ErrorMessage};
 use std::io;
+use std::sync::Arc;
 
 use super::errors::UpkeepError;
 use super::host::RaftHost;
-use super::rows;
+use super::rows::{self, Residue};
+use super::set_aside::SET_ASIDE;
 use super::settings::HOUSEKEEPING_EVERY;
 use crate::snapshot::SnapshotHandle;
+
+/// Why a member replaces its files.
+pub(crate) enum Renewal {
+    /// They contain secret keys in clear text.
+    ClearText,
+    /// They contain deleted data. This also carries out the request for a purge with this revision.
+    Deletions(Bytes),
+}
 
 fn failed(error: impl std::error::Error + 'static) -> UpkeepError {
     UpkeepError(ErrorMessage::of(&error))
 }
 
 impl RaftHost {
-    /// Whether [`RaftHost::renew_files`] has succeeded since the store was created.
+    /// Whether [`Renewal::ClearText`] has succeeded since the store was created.
     pub(crate) fn is_renewed(&self) -> Result<bool, StoreError> {
         rows::is_renewed(self.stale_view().as_ref())
     }
 
-    /// Removes all traces of values in rows like those of `kind` that were replaced or removed before the call. Requests
-    /// are served during this time. A single voter proposes `spare`, an entry that changes nothing, because it keeps two
-    /// snapshots of different entries.
+    /// The deleted data that the files may still contain.
+    pub(crate) fn residue(&self) -> Result<Residue, StoreError> {
+        rows::residue(self.stale_view().as_ref())
+    }
+
+    /// Replaces [`Residue::Unknown`] with a time.
+    pub(crate) async fn assume_residue(&self, since_ms: u64) -> io::Result<()> {
+        let stores = self.inner.stores.clone();
+        let assume = move || stores.assume_residue(since_ms).map_err(io::Error::other);
+        self.blocking(assume).await
+    }
+
+    /// The request of the last [`Renewal::Deletions`] since the store was created.
+    pub(crate) fn purged(&self) -> Result<Bytes, StoreError> {
+        rows::purged(self.stale_view().as_ref())
+    }
+
+    /// The bytes of the store's files.
+    pub(crate) async fn store_len(&self) -> io::Result<u64> {
+        let stores = self.inner.stores.clone();
+        let measure = move || stores.tables().iter().map(|table| table.size()).sum();
+        self.blocking(measure).await
+    }
+
+    /// Whether the member may have files that it has set aside, which no renewal replaces.
+    pub(crate) async fn has_set_aside(&self) -> bool {
+        let (disk, shelf) = (self.inner.disk.clone(), self.shelf().clone());
+        let look = move || match disk.list(SET_ASIDE) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => shelf.has_distrusted_rows(),
+            _ => Ok(true),
+        };
+        self.blocking(look).await.unwrap_or(true)
+    }
+
+    /// Removes all traces of the rows that were replaced or removed before the call. Requests are served during this time.
+    /// A single voter proposes `spare`, an entry that changes nothing, because it keeps two snapshots of different entries.
     ///
     /// # Errors
     /// The member has stopped, or has no room for another copy of its rows. It can be tried again.
-    pub(crate) async fn renew_files(&self, kind: u8, spare: Bytes) -> Result<(), UpkeepError> {
+    pub(crate) async fn renew_files(
+        &self,
+        renewal: Renewal,
+        pace: &Arc<RewritePace>,
+        spare: Bytes,
+    ) -> Result<(), UpkeepError> {
         let (journal, stores) = (self.inner.journal.clone(), self.inner.stores.clone());
-        if !stores
-            .shelf
-            .has_room(2 * stores.snapshot_expected().max(stores.shelf.newest_len()))
-        {
+        let _one = self.inner.stores.renewing.lock().await;
+        // The new tables and their copies in a checkpoint exist beside the old ones.
+        let len = self.store_len().await.map_err(failed)?;
+        let len = len.max(stores.snapshot_expected());
+        if !stores.shelf.has_room(2 * len) {
             return Err(UpkeepError(
                 "the disk has no free space for another copy of the rows".into(),
             ));
         }
-        let generation = stores.generation();
-        let renew = move || journal.renew().map_err(io::Error::other);
-        let last = self.blocking(renew).await.map_err(failed)?.unwrap_or(0);
-        let rewriting = stores.clone();
-        let rewrite = move || rewriting.rewrite(kind).map_err(io::Error::other);
-        let old = self.blocking(rewrite).await.map_err(failed)?;
+        let (rewriting, pace) = (stores.clone(), pace.clone());
+        let rewrite = move || {
+            let generation = rewriting.begin_renewal();
+            let last = journal.renew().map_err(io::Error::other)?;
+            // The new file is begun by the next write, which an idle store would not make.
+            let written = journal.append(Vec::new(), Box::new(drop));
+            written.map_err(io::Error::other)?;
+            let old = rewriting.rewrite(&pace).map_err(io::Error::other)?;
+            Ok((generation, last.unwrap_or(0), old))
+        };
+        let (generation, last, old) = self.blocking(rewrite).await.map_err(failed)?;
         tracing::info!("the tables of the metadata are replaced");
         if stores.makes_checkpoints() {
             // Even a checkpoint of the last entry can have old tables, so two new ones displace all others.
@@ -71,14 +125,15 @@ impl RaftHost {
             self.pause().await?;
         }
         tracing::info!("the journal is replaced");
-        while !old.are_gone() {
+        // A running backup, audit or transfer keeps old tables. The housekeeper removes those of checkpoints.
+        while !old.are_gone() || stores.shelf.has_surplus_tables() {
             // Each sync lets the store remove tables that no view needs any more.
             self.sync().await?;
             self.pause().await?;
         }
         let mark = move || {
             stores
-                .mark_renewed(generation, last)
+                .mark_renewed(generation, last, renewal)
                 .map_err(io::Error::other)
         };
         if self.blocking(mark).await.map_err(failed)? {
@@ -103,8 +158,7 @@ impl RaftHost {
     async fn replace_snapshots(&self, last: u64, spare: Bytes) -> Result<(), UpkeepError> {
         let shelf = &self.inner.stores.shelf;
         loop {
-            let is_alone = self.members().voters.len() == 1;
-            let needed = if is_alone { 2 } else { 1 };
+            let needed = if self.is_alone() { 2 } else { 1 };
             let index = |snapshot: &SnapshotHandle| snapshot.meta().position.map(|at| at.index);
             let mut snapshots = shelf.snapshots();
             snapshots.retain(|snapshot| !snapshot.is_damaged() && index(snapshot) >= Some(last));

@@ -7,12 +7,15 @@
 //! 00 'i'               installed:  position of the snapshot that the store was created from
 //! 00 'd'               diverged:   index at which a majority of the voters had another hash
 //! 00 'c'               renewed:    entry up to which no file has values that were replaced or removed
+//! 00 'e'               residue:    time of the oldest deletion whose data may still be in a file; empty if there is none
+//! 00 'p'               purged:     the last request for a purge that this member has carried out
 //! 00 'k' index (8, BE) marker:     position and hash before and after one batch, until the next full sync
 //! 00 'h' slot (8, BE)  state hash: position and hash at a multiple of 1,000, in a ring
 //! ```
 //! Every batch writes a marker that names the state before it. So the markers form a chain from the synced row to the
 //! applied row. A gap in the chain shows that a batch is missing.
 
+use bytes::Bytes;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_state::keyspace::KeyKind as _;
@@ -36,6 +39,8 @@ const SYNCED: [u8; 2] = [HOST_PREFIX, b's'];
 const INSTALLED: [u8; 2] = [HOST_PREFIX, b'i'];
 const DIVERGED: [u8; 2] = [HOST_PREFIX, b'd'];
 const RENEWED: [u8; 2] = [HOST_PREFIX, b'c'];
+const RESIDUE: [u8; 2] = [HOST_PREFIX, b'e'];
+const PURGED: [u8; 2] = [HOST_PREFIX, b'p'];
 const MARKER: u8 = b'k';
 const STATE_HASH: u8 = b'h';
 
@@ -181,6 +186,42 @@ pub(super) fn put_renewed(batch: &mut Batch, index: u64) {
 /// Whether the files were replaced since the store was created.
 pub(super) fn is_renewed(view: &dyn View) -> Result<bool, StoreError> {
     Ok(view.get(&RENEWED)?.is_some())
+}
+
+/// The deleted data that the files of a member may still contain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Residue {
+    None,
+    /// The oldest deletion has this state-machine time.
+    Since(u64),
+    /// The store was created from a snapshot, or by an earlier release.
+    Unknown,
+}
+
+/// Records the time of the oldest deletion whose data may still be in a file.
+pub(super) fn put_residue(batch: &mut Batch, since_ms: Option<u64>) {
+    let row = since_ms.map(|time| time.to_be_bytes().to_vec());
+    batch.put(RESIDUE, row.unwrap_or_default());
+}
+
+pub(super) fn residue(view: &dyn View) -> Result<Residue, StoreError> {
+    let Some(row) = view.get(&RESIDUE)? else {
+        return Ok(Residue::Unknown);
+    };
+    if row.is_empty() {
+        return Ok(Residue::None);
+    }
+    let time = <[u8; 8]>::try_from(row.as_ref()).map_err(|_| broken("deleted data"))?;
+    Ok(Residue::Since(u64::from_be_bytes(time)))
+}
+
+pub(super) fn put_purged(batch: &mut Batch, request: Bytes) {
+    batch.put(PURGED, request);
+}
+
+/// The last request for a purge that was carried out since the store was created, or nothing.
+pub(super) fn purged(view: &dyn View) -> Result<Bytes, StoreError> {
+    Ok(view.get(&PURGED)?.unwrap_or_default())
 }
 
 /// The index at which a majority of the voters had another state.

@@ -1,7 +1,10 @@
 //! The store in use. It applies batches, is synced, and is the source and the target of snapshots.
 
 use bytes::Bytes;
-use cairn_store::{Batch, MemoryStore, OldFiles, OrderedStore, StoreError, StoredTable, View};
+use cairn_store::{
+    Batch, BatchOverlay, MemoryStore, OldFiles, OrderedStore, RewritePace, StoreError, StoredTable,
+    View,
+};
 use cairn_world::{ErrorMessage, is_shortage, lock, read_lock, write_lock};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,7 +16,8 @@ use super::checkpoints;
 use super::commit::{self, Commit};
 use super::generations::Generations;
 use super::rebuild;
-use super::rows::{self, Progress, Proof, StateHash};
+use super::renewal::Renewal;
+use super::rows::{self, Progress, Proof, Residue, StateHash};
 use super::settings::{APPLY_ENTRIES, READ_BYTES, RaftSettings};
 use super::types::{RaftEntry, RaftMembership, entry_in};
 use super::{LogPosition, StateMachine};
@@ -31,6 +35,8 @@ struct Current {
     /// How many entries were applied since the last full sync began.
     unsynced: u64,
     generation: u64,
+    /// The time of the first deletion since the store was opened, or since the last renewal of its files began.
+    deleted_ms: Option<u64>,
     /// Why the store cannot be used any more. After a failed sync every row since the last good one may be lost.
     failed: Option<ErrorMessage>,
 }
@@ -68,6 +74,7 @@ impl Current {
             unsynced: proof.markers.len() as u64,
             markers: proof.markers,
             generation,
+            deleted_ms: None,
             failed: None,
         })
     }
@@ -92,12 +99,14 @@ impl Current {
         let count = slice.effects.len() as u64;
         let changes = Arc::unwrap_or_clone(slice.changes);
         let Commit {
-            batch,
+            mut batch,
             progress,
             membership,
             replies,
         } = commit::commit(&self.progress, changes, slice.effects).map_err(io::Error::other)?;
+        let deleted_ms = self.note_residue(&mut batch, slice.has_deleted);
         self.store.commit(&batch).map_err(io::Error::other)?;
+        self.deleted_ms = deleted_ms;
         self.progress = progress;
         self.markers.extend(progress.index());
         self.unsynced += count;
@@ -105,6 +114,27 @@ impl Current {
             self.membership = membership;
         }
         Ok(replies)
+    }
+
+    /// Lets the batch with the first deletion start the deadline for its erasure. Returns the next `deleted_ms`.
+    fn note_residue(&self, batch: &mut Batch, has_deleted: bool) -> Option<u64> {
+        let is_new_store = self.progress.position.is_none();
+        if is_new_store {
+            rows::put_residue(batch, None);
+        }
+        if !has_deleted || self.deleted_ms.is_some() {
+            return self.deleted_ms;
+        }
+        // A row that cannot be read must not delay the erasure, so its time is 0.
+        let view = self.store.view();
+        let now_ms = checkpoints::time_of(&BatchOverlay::new(view.as_ref(), batch));
+        match rows::residue(view.as_ref()) {
+            Ok(Residue::Since(_)) => {}
+            Ok(Residue::Unknown) if !is_new_store => {}
+            Ok(Residue::None | Residue::Unknown) => rows::put_residue(batch, Some(now_ms)),
+            Err(_) => rows::put_residue(batch, Some(0)),
+        }
+        Some(now_ms)
     }
 
     /// Applies the entries of the journal until the store has the state `target`, and persists it.
@@ -164,6 +194,8 @@ pub(super) struct Stores {
     prebuilt: Mutex<Option<SnapshotHandle>>,
     /// Locked while a checkpoint is built, so that later ones have later tables.
     building: Mutex<()>,
+    /// Locked while all files are replaced.
+    pub(super) renewing: tokio::sync::Mutex<()>,
     /// Signals that the store could not be read.
     pub(super) doubted: Arc<Notify>,
     lacks_snapshot: AtomicBool,
@@ -202,6 +234,7 @@ impl Stores {
             shelf,
             expected: AtomicU64::new(0),
             building: Mutex::default(),
+            renewing: tokio::sync::Mutex::default(),
             doubted,
             lacks_snapshot: AtomicBool::new(false),
             node_id: settings.node_id,
@@ -351,29 +384,52 @@ impl Stores {
         drop(store);
     }
 
-    /// The number of the store in use.
-    pub(super) fn generation(&self) -> u64 {
-        lock(&self.current).generation
+    /// Notes that the deletions so far are about to be erased. Returns the number of the store in use.
+    pub(super) fn begin_renewal(&self) -> u64 {
+        let mut current = lock(&self.current);
+        current.deleted_ms = None;
+        current.generation
+    }
+
+    /// Records that the files may contain data that was deleted at `since_ms`, unless the store knows better.
+    pub(super) fn assume_residue(&self, since_ms: u64) -> Result<(), StoreError> {
+        let current = lock(&self.current);
+        current.usable()?;
+        if rows::residue(current.store.view().as_ref())? != Residue::Unknown {
+            return Ok(());
+        }
+        let mut batch = Batch::default();
+        rows::put_residue(&mut batch, Some(since_ms));
+        current.store.commit(&batch)
     }
 
     /// Writes the rows again without replaced and removed values, see [`OrderedStore::rewrite`]. Also removes the store
     /// before this one, which has no readers left after that time.
-    pub(super) fn rewrite(&self, kind: u8) -> Result<OldFiles, StoreError> {
+    pub(super) fn rewrite(&self, pace: &Arc<RewritePace>) -> Result<OldFiles, StoreError> {
         let store = lock(&self.current).store.clone();
-        let old = store.rewrite(kind)?;
+        let old = store.rewrite(pace)?;
         lock(&self.generations).remove_previous()?;
         Ok(old)
     }
 
     /// Records that all files were replaced since entry `index`, if the store is still that of `generation`. Returns
     /// whether it is.
-    pub(super) fn mark_renewed(&self, generation: u64, index: u64) -> Result<bool, StoreError> {
+    pub(super) fn mark_renewed(
+        &self,
+        generation: u64,
+        index: u64,
+        renewal: Renewal,
+    ) -> Result<bool, StoreError> {
         let current = lock(&self.current);
         if current.generation != generation {
             return Ok(false);
         }
         let mut batch = Batch::default();
-        rows::put_renewed(&mut batch, index);
+        match renewal {
+            Renewal::ClearText => rows::put_renewed(&mut batch, index),
+            Renewal::Deletions(request) => rows::put_purged(&mut batch, request),
+        }
+        rows::put_residue(&mut batch, current.deleted_ms);
         current.store.commit(&batch)?;
         let store = current.store.clone();
         drop(current);
@@ -513,6 +569,7 @@ impl Stores {
             markers: Vec::new(),
             unsynced: 0,
             generation: generations.number(),
+            deleted_ms: None,
             failed: None,
         };
         self.switch_to(next);

@@ -31,6 +31,7 @@ mod catalog;
 mod changes;
 mod chunk_pages;
 mod cluster;
+mod collection;
 mod commit_tokens;
 mod cursor;
 mod disk_counters;
@@ -57,6 +58,7 @@ mod waiting;
 
 pub use crate::sites::query::site_work;
 use bucket_snapshots as snapshots;
+pub use changes::records_deletion;
 pub use disk_counters::disk_counter;
 pub(crate) use rows::{Rows, page_size};
 use rows::{bucket, is_empty, second};
@@ -99,6 +101,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::GetAnnotations(query) => Kind::Annotations(annotations::get(&rows, &query)?),
         Asked::GetChanges(query) => Kind::Changes(changes::get(&rows, &query)?),
         Asked::ListReaders(query) => Kind::Readers(changes::readers(&rows, query)?),
+        Asked::GetCollection(query) => Kind::Collection(collection::state(&rows, query)?),
         Asked::GetCommit(query) => Kind::Commit(commit_tokens::find(&rows, &query)?),
         Asked::GetReader(query) => Kind::Reader(changes::reader(&rows, query)?),
         Asked::ListJobs(query) => Kind::Jobs(jobs::list(&rows, &query)?),
@@ -143,6 +146,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
             Kind::EncryptionKeys(encryption_keys::get(&rows, query)?)
         }
         Asked::GetSessions(_) => Kind::Sessions(sessions(&rows)?),
+        Asked::ListJoinTokens(_) => Kind::JoinTokens(cluster::join_tokens(&rows)?),
         Asked::GetMembers(_) => Kind::Members(cluster::members(&rows)?),
         Asked::GetDiskCounters(query) => Kind::DiskCounters(disk_counters::of_node(&rows, &query)?),
         // The service answers these, since they are not stored in rows.

@@ -192,6 +192,8 @@ pub const MARK_ITEMS_MAX: usize = 1 << 16;
 pub const MARK_SHARED_MAX: usize = 1 << 16;
 /// Rows of one kind that a replica counts for its status. The reported number never exceeds this.
 pub const STATUS_COUNT_MAX: usize = 10_000;
+/// Each new revision of the shared document with this name makes all replicas of the metadata erase deleted data.
+pub const PURGE_DOCUMENT: &str = "purge";
 /// Discrepancies that a metadata audit reports in detail. It only counts further ones.
 pub const MARK_NAMED_MAX: usize = 1_024;
 

@@ -2,7 +2,7 @@
 
 use cairn_model::limits;
 use cairn_wire::metadata as wire;
-use cairn_world::{Clock, Fault, Fitness, HealthBoard, lock};
+use cairn_world::{Clock, Fault, Fitness, HealthBoard, PurgeReport, PurgeState, lock};
 
 /// Describes the health of this process. `system` is its system clock.
 #[must_use]
@@ -22,7 +22,29 @@ pub fn describe(board: &HealthBoard, system: &dyn Clock) -> wire::Health {
         clock_ahead_ms: board.clocks.offset(system).map(|offset| offset.ahead_ms),
         process: process_usage(board),
         metadata_copies: *lock(&board.metadata_copies),
+        purge: lock(&board.purge).clone().map(purge_message),
     }
+}
+
+fn purge_message(report: PurgeReport) -> wire::PurgeReport {
+    let (state, problem) = match report.state {
+        PurgeState::Running => (wire::PurgeState::Running, String::new()),
+        PurgeState::Done => (wire::PurgeState::Done, String::new()),
+        PurgeState::Failed(problem) => (wire::PurgeState::Failed, problem),
+    };
+    bounded_purge(wire::PurgeReport {
+        request: report.request.into(),
+        state: state.into(),
+        problem,
+        has_set_aside: report.has_set_aside,
+    })
+}
+
+fn bounded_purge(mut report: wire::PurgeReport) -> wire::PurgeReport {
+    let len = (report.problem).floor_char_boundary(limits::FAULT_TEXT_LEN_MAX);
+    report.problem.truncate(len);
+    report.request.truncate(cairn_model::RowVersion::LEN);
+    report
 }
 
 /// Returns the resources that this process uses, if they are measured.
@@ -57,6 +79,7 @@ pub(crate) fn bounded(mut health: wire::Health) -> wire::Health {
     health.faults.truncate(limits::FAULTS_PER_PROCESS_MAX);
     health.faults.shrink_to_fit();
     health.faults.iter_mut().for_each(shorten);
+    health.purge = health.purge.map(bounded_purge);
     health
 }
 

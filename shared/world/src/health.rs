@@ -152,6 +152,28 @@ pub enum Fitness {
     Stopped,
 }
 
+/// How far a replica of the metadata is with a purge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PurgeState {
+    /// The replica is replacing its files.
+    Running,
+    /// No file has data that was deleted before the request.
+    Done,
+    /// The last attempt has met this problem.
+    Failed(String),
+}
+
+/// What a replica of the metadata says about the last request for a purge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PurgeReport {
+    /// The revision of the request.
+    pub request: Vec<u8>,
+    /// The progress.
+    pub state: PurgeState,
+    /// Whether the replica has set files aside, which a purge does not touch.
+    pub has_set_aside: bool,
+}
+
 /// The health of one process.
 #[derive(Default)]
 pub struct HealthBoard {
@@ -162,6 +184,8 @@ pub struct HealthBoard {
     pub is_reported_slow: AtomicBool,
     /// The directories in which the metadata replica of this process has a complete copy that works.
     pub metadata_copies: Mutex<Option<u32>>,
+    /// The last purge of the metadata replica of this process.
+    pub purge: Mutex<Option<PurgeReport>>,
     /// What the voters have said about the time.
     pub clocks: VoterClocks,
     /// Measures the resources of the process. A simulated process has no meter.

@@ -40,7 +40,9 @@ pub use clock::{Clock, Sleep, WallMillis};
 pub use disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 pub use entropy::Entropy;
 pub use error_message::{Errno, ErrorMessage, errno_of};
-pub use health::{CheckedFaults, Fault, FaultKind, FaultSource, Fitness, HealthBoard};
+pub use health::{
+    CheckedFaults, Fault, FaultKind, FaultSource, Fitness, HealthBoard, PurgeReport, PurgeState,
+};
 pub use idle::IdleClock;
 pub use locks::{ignore_poison, lock, read_lock, write_lock};
 pub use pooled::PooledBuf;

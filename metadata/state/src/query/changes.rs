@@ -6,8 +6,8 @@ use bytes::Bytes;
 use cairn_model::{RowVersion, TimedVersion, limits};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
-    ChangeLogStatus, ChangeRecord, ChangesAnswer, GetChanges, GetReader, ListReaders, NamedReader,
-    ReaderAnswer, ReadersAnswer,
+    ChangeEvent, ChangeLogStatus, ChangeRecord, ChangesAnswer, GetChanges, GetReader, ListReaders,
+    NamedReader, ReaderAnswer, ReadersAnswer,
 };
 
 use crate::apply::ApplyError;
@@ -135,16 +135,24 @@ fn trimmed(rows: &Rows<'_>) -> Result<TrimmedRow, ApplyError> {
     Ok(rows.get(&TrimmedKey)?.unwrap_or_default())
 }
 
+/// The number of changes from which the length of the log is estimated.
+const CHANGES_SAMPLED: usize = 64;
+
 /// How many changes the log has, and how old they are.
 pub(crate) fn status(rows: &Rows<'_>) -> Result<ChangeLogStatus, ApplyError> {
     let counters = rows.get(&CountersKey)?.unwrap_or_default();
     let trimmed = trimmed(rows)?;
     let from = ChangeKey(before_oldest(&trimmed)).encode();
-    let mut changes = rows.scan_from::<ChangeKey>(Bound::Excluded(&from), &[ChangeKey::PREFIX]);
-    let oldest = changes.next().transpose()?;
+    let oldest = rows.scan_from::<ChangeKey>(Bound::Excluded(&from), &[ChangeKey::PREFIX]);
+    let oldest: Vec<_> = oldest.take(CHANGES_SAMPLED).collect::<Result<_, _>>()?;
+    let row_len =
+        |(_, record): &(_, ChangeRecord)| from.len() + ChangeKey::encode_row(record).len();
+    let mean_len = oldest.iter().map(row_len).sum::<usize>() / oldest.len().max(1);
+    let changes = counters.changes.saturating_sub(trimmed.count);
     Ok(ChangeLogStatus {
-        changes: counters.changes.saturating_sub(trimmed.count),
-        oldest_ms: oldest.map_or(0, |(_, oldest)| oldest.time_ms),
+        changes,
+        oldest_ms: oldest.first().map_or(0, |(_, oldest)| oldest.time_ms),
+        bytes: changes.saturating_mul(mean_len as u64),
     })
 }
 
@@ -252,8 +260,37 @@ fn overdue(rows: &Rows<'_>, kept: Kept) -> Result<Option<Bytes>, ApplyError> {
         if place >= surplus && (!is_old || is_suspended) {
             break;
         }
+        // The newest change has no successor to name. It usually stays, but a deleted name must not stay in an idle store.
+        if records_deletion(&row) {
+            before = position_after(position).or(before);
+        }
     }
     Ok(before)
+}
+
+/// The lowest position above this one.
+fn position_after(position: RowVersion) -> Option<Bytes> {
+    let ordinal = position.ordinal.checked_add(1)?;
+    Some(to_bytes(RowVersion {
+        ordinal,
+        ..position
+    }))
+}
+
+/// Whether a change has the name of something that it has deleted.
+#[must_use]
+pub fn records_deletion(record: &ChangeRecord) -> bool {
+    !record.renamed_from.is_empty()
+        || matches!(
+            record.event(),
+            ChangeEvent::ObjectDeleted
+                | ChangeEvent::LifecycleDeleted
+                | ChangeEvent::AnnotationDeleted
+                | ChangeEvent::BucketDeleted
+                | ChangeEvent::AccountClosed
+                | ChangeEvent::RecordDeleted
+                | ChangeEvent::AccessKeyDeleted
+        )
 }
 
 /// The position of the newest change.
