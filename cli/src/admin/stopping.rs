@@ -51,7 +51,7 @@ pub(super) fn check(client: &Client, id: Option<&str>, waits: bool) -> Result<()
 }
 
 /// Replaces the line on a terminal. A log gets another line only for another reason, and not for each new count.
-fn show_progress(reason: &str, previous: &str) {
+pub(super) fn show_progress(reason: &str, previous: &str) {
     let wording = |text: &str| text.replace(char::is_numeric, "");
     if std::io::stderr().is_terminal() {
         console::status(format_args!("waiting: {reason}"));

@@ -27,6 +27,7 @@ pub mod names;
 pub mod notifications;
 pub mod objects;
 pub mod providers;
+pub mod purge;
 pub mod receipts;
 pub mod repair;
 pub mod replication;

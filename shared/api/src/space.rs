@@ -18,7 +18,7 @@ pub struct SpaceReport {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct SpaceHolder {
     /// `current-objects`, `older-versions`, `snapshots`, `open-uploads`, `leased-chunks`, `awaiting-deletion`, `metadata`,
-    /// `reserve`, `other-files` or `free`. Later releases may add kinds.
+    /// `change-log`, `reserve`, `other-files` or `free`. Later releases may add kinds.
     pub kind: String,
     /// The kind in words.
     pub title: String,

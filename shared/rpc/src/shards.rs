@@ -236,6 +236,15 @@ pub trait ShardService: Send + Sync + std::fmt::Debug {
     async fn probe(&self, _disk: DiskId) -> Result<(), ShardError> {
         Err(ShardError::Refused("this service cannot test disks"))
     }
+
+    /// Erases the deleted records on all disks of this disk's node. Returns false after some seconds if the erasure is
+    /// still in progress.
+    ///
+    /// # Errors
+    /// `Failed` if a disk keeps deleted records, `Unavailable`; `Refused` if the service cannot erase.
+    async fn erase(&self, _disk: DiskId) -> Result<bool, ShardError> {
+        Err(ShardError::Refused("this service cannot erase disks"))
+    }
 }
 
 /// The upload of one shard to a disk. If it is dropped before `finish`, its space is freed.

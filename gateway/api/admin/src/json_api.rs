@@ -39,6 +39,7 @@ mod lost;
 mod nodes;
 mod objects;
 mod personal_keys;
+mod purge;
 mod receipts;
 mod release;
 mod repair;

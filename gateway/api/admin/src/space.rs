@@ -171,6 +171,23 @@ fn of_contents(contents: &StoreContents, stored: u64) -> Vec<SpaceHolder> {
     ]
 }
 
+/// Estimates how many of these bytes of metadata belong to the change log.
+fn change_log_share(cluster: &ClusterInfo, metadata: u64) -> u64 {
+    let status = &cluster.status;
+    // A replica has the rows in its store, and in the checkpoint of each copy.
+    let copies = 1 + u64::from(status.metadata_copies.unwrap_or(1));
+    let replicas = (status.voters.len() + status.learners.len()) as u64;
+    let log = status.change_log.map_or(0, |log| log.bytes);
+    let usages = (cluster.disks.iter()).filter_map(|disk| disk.report.as_ref()?.usage);
+    let all: u64 = usages.map(|usage| usage.metadata).sum();
+    scale(
+        metadata,
+        log.saturating_mul(copies * replicas).min(all),
+        all,
+    )
+    .unwrap_or(0)
+}
+
 struct IncludedDisks<'a>(Vec<(&'a DiskInfo, &'a DiskStatus)>);
 
 impl IncludedDisks<'_> {
@@ -188,9 +205,11 @@ impl IncludedDisks<'_> {
         cluster: &ClusterInfo,
         contents: &StoreContents,
         unneeded: u64,
-    ) -> [SpaceHolder; 5] {
+    ) -> [SpaceHolder; 6] {
         let waiting = unneeded + self.sum(|usage| usage.garbage);
-        let metadata = self.sum(|usage| usage.metadata);
+        let with_log = self.sum(|usage| usage.metadata);
+        let change_log = change_log_share(cluster, with_log);
+        let metadata = with_log - change_log;
         [
             advised(
                 holder("awaiting-deletion", "data awaiting deletion", waiting),
@@ -199,10 +218,16 @@ impl IncludedDisks<'_> {
                 "cairn admin job list --system".to_owned(),
             ),
             advised(
-                holder("metadata", "metadata and change log", metadata),
+                holder("metadata", "metadata", metadata),
                 metadata.min(contents.inline.total),
                 "The metadata includes objects of up to 4 KiB, and shrinks when many objects are deleted. Show the number of objects in each bucket:".to_owned(),
                 "cairn admin bucket usage".to_owned(),
+            ),
+            advised(
+                holder("change-log", "change log (estimated)", change_log),
+                change_log,
+                "The change log also records deletions. `cairn admin change-log keep` shortens its retention. Show its length and its limits:".to_owned(),
+                "cairn admin change-log show".to_owned(),
             ),
             advised(
                 holder("reserve", "reserve (--keep-free)", self.sum(|usage| usage.reserve)),
@@ -306,21 +331,35 @@ mod tests {
             ..DiskUsage::default()
         }));
         let all = report(&cluster, &contents(100, 300), |_| true);
-        assert_eq!(sizes(&all), [100, 300, 0, 0, 0, 210, 90, 50, 550, 700]);
+        assert_eq!(sizes(&all), [100, 300, 0, 0, 0, 210, 90, 0, 50, 550, 700]);
         assert_eq!(all.shared_bytes, Some(200 * MIB));
         assert_eq!(all.notes.len(), 1, "{:?}", all.notes);
         let first = report(&cluster, &contents(100, 300), |disk| disk.id == [1]);
-        assert_eq!(sizes(&first), [50, 150, 0, 0, 0, 110, 90, 50, 550, 0]);
+        assert_eq!(sizes(&first), [50, 150, 0, 0, 0, 110, 90, 0, 50, 550, 0]);
         assert_eq!(
-            first.holders[8].command.as_deref(),
+            first.holders[9].command.as_deref(),
             Some(r#"du -xah -d 1 "/mnt/it's 1" "$(stat -c %m "/mnt/it's 1")""#)
         );
     }
 
     #[test]
+    fn the_change_log_is_a_part_of_the_metadata() {
+        let mut cluster = cluster(None);
+        cluster.status.voters = vec![1];
+        for (log, expected) in [(30, [30, 60]), (1_000, [0, 90])] {
+            cluster.status.change_log = Some(wire::ChangeLogStatus {
+                bytes: log * MIB,
+                ..Default::default()
+            });
+            let found = report(&cluster, &contents(50, 0), |_| true);
+            assert_eq!(sizes(&found)[6..8], expected);
+        }
+    }
+
+    #[test]
     fn chunks_without_contents_await_deletion_and_an_unmeasured_disk_is_noted() {
         let found = report(&cluster(None), &contents(50, 0), |_| true);
-        assert_eq!(sizes(&found), [100, 0, 0, 0, 0, 510, 90, 50, 550, 0]);
+        assert_eq!(sizes(&found), [100, 0, 0, 0, 0, 510, 90, 0, 50, 550, 0]);
         assert_eq!(found.holders[1].command, None);
         assert!(found.notes[0].contains("offline"), "{:?}", found.notes);
     }

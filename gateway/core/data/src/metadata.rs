@@ -241,6 +241,8 @@ queries! {
     cluster(GetCluster) -> Cluster: wire::ClusterAnswer;
     /// Returns the open sessions, and the number of their gateways.
     sessions(GetSessions) -> Sessions: wire::SessionsAnswer;
+    /// Returns whether the garbage up to a session is collected.
+    collection(GetCollection) -> Collection: wire::CollectionAnswer;
     /// Returns the latest status reports of the nodes.
     status(GetStatus) -> Status: wire::StatusAnswer;
     /// Returns the protection of the data and the work that is left.

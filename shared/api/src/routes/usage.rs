@@ -5,7 +5,7 @@ use cairn_model::limits::COMMIT_DOCUMENT_LEN_MAX;
 use super::NEXT_PAGE;
 use crate::route::{NoContent, Raw, TokenScope};
 use crate::{
-    archives, catalog, commits, compression, notifications, objects, restore, space, usage,
+    archives, catalog, commits, compression, notifications, objects, purge, restore, space, usage,
 };
 
 routes! {
@@ -123,6 +123,14 @@ routes! {
     /// The sizes of the object data can be some seconds old.
     Space: Get "/v1/space" -> 200 space::SpaceReport;
         access Operator(ReadUsage);
+
+    /// Erases deleted data from the disks of all members now
+    ///
+    /// Each request takes one step. Repeat it about once a second with the `next` of the response, until that is null. No
+    /// retention is shortened.
+    Purge: Post "/v1/purge" -> 200 purge::PurgeProgress;
+        access Operator(ManageCluster);
+        request purge::PurgeStep = {"from": null};
 
     /// Shows what compression and deduplication save
     GetSavings: Get "/v1/savings" -> 200 compression::Savings;

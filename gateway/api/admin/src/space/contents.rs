@@ -67,6 +67,14 @@ pub(crate) struct StoreContents {
 }
 
 impl StoreContents {
+    pub(crate) fn has_older_versions(&self) -> bool {
+        self.older.total > 0 || self.snapshots.total > 0
+    }
+
+    pub(crate) fn has_leases(&self) -> bool {
+        self.leases.total > 0
+    }
+
     pub(super) fn total(&self) -> u64 {
         let versions = [&self.current, &self.older, &self.snapshots];
         let all = versions.into_iter().chain([&self.uploads, &self.leases]);

@@ -255,7 +255,10 @@ impl ShardService for ShardClient {
 
     async fn space(&self, disk: DiskId) -> Result<(u64, u64), ShardError> {
         let disk = convert::disk_to(disk);
-        let asked = Space { disk, probe: false };
+        let asked = Space {
+            disk,
+            ..Space::default()
+        };
         match self.exchange(RequestCall::Space(asked)).await? {
             Outcome::Room(room) => Ok((room.free, room.total)),
             _ => Err(unexpected()),
@@ -264,9 +267,27 @@ impl ShardService for ShardClient {
 
     async fn probe(&self, disk: DiskId) -> Result<(), ShardError> {
         let disk = convert::disk_to(disk);
-        let asked = Space { disk, probe: true };
+        let asked = Space {
+            disk,
+            probe: true,
+            erase: false,
+        };
         match self.exchange(RequestCall::Space(asked)).await? {
             Outcome::Room(_) => Ok(()),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn erase(&self, disk: DiskId) -> Result<bool, ShardError> {
+        let disk = convert::disk_to(disk);
+        let asked = Space {
+            disk,
+            probe: false,
+            erase: true,
+        };
+        let outdated = ShardError::Refused("the node runs an older release");
+        match self.exchange(RequestCall::Space(asked)).await? {
+            Outcome::Room(room) => room.is_erased.ok_or(outdated),
             _ => Err(unexpected()),
         }
     }

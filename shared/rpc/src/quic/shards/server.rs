@@ -7,7 +7,7 @@ use cairn_boxed::boxed;
 use cairn_model::{DiskId, limits};
 use cairn_wire::storage::reply::Outcome;
 use cairn_wire::storage::request::Call as RequestCall;
-use cairn_wire::storage::{Accepted, Cells, Deleted, Reply, Request, Room, Trailer};
+use cairn_wire::storage::{Accepted, Cells, Deleted, Reply, Request, Room, Space, Trailer};
 use cairn_world::Clock;
 use prost::Message as _;
 
@@ -95,9 +95,7 @@ impl ShardHandler {
             }
             RequestCall::Space(space) => {
                 let disk = convert::disk_of(&space.disk).ok_or_else(malformed)?;
-                let room = self.space(disk, space.probe).await;
-                let room = room.map(|(free, total)| Outcome::Room(Room { free, total }));
-                answer(call, room).await
+                answer(call, self.space(disk, &space).await.map(Outcome::Room)).await
             }
             RequestCall::Inventory(requested) => {
                 let (disk, after, limit) =
@@ -130,11 +128,17 @@ impl ShardHandler {
         }
     }
 
-    async fn space(&self, disk: DiskId, probe_first: bool) -> Result<(u64, u64), ShardError> {
-        if probe_first {
+    async fn space(&self, disk: DiskId, asked: &Space) -> Result<Room, ShardError> {
+        let mut room = Room::default();
+        if asked.probe {
             self.shards.probe(disk).await?;
         }
-        self.shards.space(disk).await
+        if asked.erase {
+            room.is_erased = Some(self.shards.erase(disk).await?);
+        } else {
+            (room.free, room.total) = self.shards.space(disk).await?;
+        }
+        Ok(room)
     }
 
     async fn send_cells(
