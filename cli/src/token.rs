@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use cairn_api::sites::TokenList;
 use cairn_dirs::credentials::{Credentials, REMAINING_ACCESS};
 use cairn_host::files;
-use cairn_node::borrowed_identity;
+use cairn_node::borrowed_identity::{self, TokenAction};
 use serde::Serialize;
 
 use crate::args::{RootKeysArgs, TokenArgs};
@@ -26,9 +27,27 @@ struct RootKeysReport<'a> {
     secret_key: Option<&'a str>,
 }
 
-/// Creates a join token and prints it, or writes it to a file.
+/// Prints the unused tokens of a cluster or a site.
+pub(crate) fn show_tokens(list: &TokenList) {
+    console::report(list, |list| {
+        console::table(
+            &["id", "expires", "admits", "creator"],
+            "There are no unused tokens.",
+        );
+        for token in &list.tokens {
+            let cells = [&token.id, &token.expires, &token.admits, &token.creator];
+            console::line(cells.map(|cell| console::printable(cell)).join("\t"));
+        }
+    });
+}
+
+/// Lists or revokes join tokens, or creates a token and prints it or writes it to a file.
 pub(crate) async fn run(args: TokenArgs) -> Result<(), Fatal> {
     args.format.select();
+    if let Some(action) = args.action.chosen() {
+        show_tokens(&borrowed_identity::manage_join_tokens(&args.dir, action).await?);
+        return Ok(());
+    }
     let lifetime = Duration::from_secs(args.hours * 3_600);
     let roles = args
         .roles
@@ -73,6 +92,13 @@ pub(crate) async fn root_keys(args: RootKeysArgs) -> Result<(), Fatal> {
             "root's new keys, which are shown only once. The previous keys no longer work:\n  access key {}\n  secret key {}",
             root.access_key, root.secret_key
         ));
+    }
+    // The metadata revokes the tokens only after an upgrade is complete, and only then can they be listed.
+    match borrowed_identity::manage_join_tokens(&args.dir, TokenAction::List).await {
+        Ok(left) if left.tokens.is_empty() => console::notice("All join tokens are revoked."),
+        _ => console::notice(
+            "Join tokens may still be valid. Once all members run this release, revoke them with `cairn token --revoke-all DIR` and `cairn site token --revoke-all`.",
+        ),
     }
     console::notice(format_args!("{REMAINING_ACCESS}."));
     Ok(())

@@ -16,6 +16,7 @@ mod event;
 mod path;
 mod reads;
 mod repeats;
+mod store_events;
 
 use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard};

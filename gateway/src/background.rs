@@ -129,7 +129,8 @@ impl Gateway {
 
     async fn keep_audit_log(&self) {
         if let Some(audit) = self.inner.audit.get() {
-            audit.keep(&self.inner.service.tasks).await;
+            let service = &self.inner.service;
+            tokio::join!(audit.keep(&service.tasks), audit.keep_store_events(service));
         }
     }
 

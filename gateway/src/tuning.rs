@@ -124,6 +124,8 @@ pub(crate) const AUDIT_TARGETS: usize = 100;
 pub(crate) const AUDIT_REPEATS: Duration = Duration::from_secs(60);
 /// The time between two looks for refusals that have ended.
 pub(crate) const AUDIT_EVERY: Duration = Duration::from_secs(5);
+/// The time between two looks for events in the metadata, unless the process is idle.
+pub(crate) const AUDIT_STORE_EVERY: Duration = Duration::from_secs(1);
 /// The maximum time for the last lines of the audit log when the process ends.
 pub(crate) const AUDIT_END: Duration = Duration::from_secs(2);
 

@@ -221,6 +221,7 @@ impl World {
             digest: key.clone().into(),
             roles: Role::Storage as u32,
             lifetime_ms: 60_000,
+            creator: 0,
         }))
         .await;
         self.done(Command::RegisterNode(RegisterNode {

@@ -635,6 +635,7 @@ fn registration(id: u64, is_voter: bool, shape: ClusterShape) -> [Command; 2] {
             digest: key.clone(),
             roles,
             lifetime_ms: 600_000,
+            creator: 0,
         }),
         Command::RegisterNode(RegisterNode {
             token: key,

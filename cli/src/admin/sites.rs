@@ -12,6 +12,7 @@ use cairn_api::sites::{
     Bandwidth, BucketOptions, DefaultsChange, ListedConflict, NewSite, OptionsChange, PeerReport,
     Policy, Report, ShareRequest, State,
 };
+use cairn_node::borrowed_identity::TokenAction;
 use cairn_placement::amounts::size;
 
 use super::{Client, jobs};
@@ -31,7 +32,11 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
             addresses,
             call,
             buckets,
+            action,
         } => {
+            if let Some(action) = action.chosen() {
+                return manage_tokens(&client, &action);
+            }
             let site = NewSite {
                 name,
                 addresses,
@@ -79,6 +84,17 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
             console::report(&bandwidth, print_bandwidth);
         }
     }
+    Ok(())
+}
+
+fn manage_tokens(client: &Client, action: &TokenAction) -> Result<(), Fatal> {
+    let revoke = routes::RevokeSiteToken::new();
+    let left = match action {
+        TokenAction::List => client.request(routes::SiteTokens)?,
+        TokenAction::Revoke(id) => client.request(revoke.id(id))?,
+        TokenAction::RevokeAll => client.request(revoke)?,
+    };
+    crate::token::show_tokens(&left);
     Ok(())
 }
 

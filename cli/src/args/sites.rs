@@ -5,11 +5,13 @@ use clap::{Parser, Subcommand, ValueEnum};
 
 use super::WaitArgs;
 use super::setting::{self, Setting};
+use super::tools::TokenActionArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SiteCommand {
     /// Print a token, valid for one hour, for another cluster to join this one. The first token turns this cluster into
     /// a site, which shares all buckets except local buckets
+    #[command(mut_group("token_action", |group| group.conflicts_with_all(["name", "addresses", "call", "local", "versioning"])))]
     Token {
         /// Name of this site. Required only for the first token
         #[arg(long, value_parser = setting::word())]
@@ -28,6 +30,8 @@ pub(crate) enum SiteCommand {
         call: Vec<String>,
         #[command(flatten)]
         buckets: FirstBuckets,
+        #[command(flatten)]
+        action: TokenActionArgs,
     },
     /// Join a multi-site deployment. This cluster can be empty, hold its own data, or be a former site that was removed,
     /// has left or was restored

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use cairn_model::typed;
+use cairn_node::borrowed_identity::TokenAction;
 use cairn_rpc::quic::Roles;
 use clap::Parser;
 
@@ -19,16 +20,43 @@ pub(crate) struct TokenArgs {
     pub(crate) dir: PathBuf,
     /// Roles of the new node: server (all three roles), storage, storage+metadata or gateway. Defaults to server if DIR
     /// belongs to a server, otherwise to storage
-    #[arg(long, value_parser = parse::roles)]
+    #[arg(long, value_parser = parse::roles, conflicts_with = "token_action")]
     pub(crate) roles: Option<Roles>,
     /// Lifetime of the token in hours
-    #[arg(long, default_value = "1", value_parser = parse::token_hours)]
+    #[arg(long, default_value = "1", value_parser = parse::token_hours, conflicts_with = "token_action")]
     pub(crate) hours: u64,
     /// Write the token to this file, readable only by its owner, instead of printing it
-    #[arg(long, short, value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE", conflicts_with = "token_action")]
     pub(crate) output: Option<PathBuf>,
     #[command(flatten)]
+    pub(crate) action: TokenActionArgs,
+    #[command(flatten)]
     pub(crate) format: FormatArgs,
+}
+
+#[derive(Debug, clap::Args)]
+#[group(id = "token_action", multiple = false)]
+pub(crate) struct TokenActionArgs {
+    /// List the unused tokens instead of creating a token
+    #[arg(long)]
+    list: bool,
+    /// Revoke the token with this ID, as --list shows it
+    #[arg(long, value_name = "ID", value_parser = super::setting::word())]
+    revoke: Option<String>,
+    /// Revoke all unused tokens
+    #[arg(long)]
+    revoke_all: bool,
+}
+
+impl TokenActionArgs {
+    /// Returns `None` if a token is to be created.
+    pub(crate) fn chosen(&self) -> Option<TokenAction> {
+        match &self.revoke {
+            Some(id) => Some(TokenAction::Revoke(id.clone())),
+            None if self.revoke_all => Some(TokenAction::RevokeAll),
+            None => self.list.then_some(TokenAction::List),
+        }
+    }
 }
 
 #[derive(Debug, Parser)]

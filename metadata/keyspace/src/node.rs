@@ -25,6 +25,9 @@ pub struct JoinTokenRow {
     /// The token expires when state-machine time reaches this value.
     #[prost(uint64, tag = "2")]
     pub end_ms: u64,
+    /// The voter with which the token ends, or 0.
+    #[prost(uint64, tag = "3")]
+    pub creator: u64,
 }
 
 key_kind!(0x08: JoinTokenKey(Fixed) => JoinTokenRow);

@@ -57,7 +57,7 @@ fn judge(refusal: Refusal, detail: &str) -> Result<(), NotAdmitted> {
     match refusal {
         Refusal::None => Ok(()),
         Refusal::NoSuchToken => Err(refused(
-            "the token is not known: it was used, has ended, or is for other roles. Create a new one with `cairn token` on a metadata node; a server needs --roles server",
+            "the token is not known: it was used or revoked, has expired, or is for other roles. Create a new one with `cairn token` on a metadata node; a server needs --roles server",
         )),
         Refusal::NodeConflict => Err(refused(
             "another node has its id or key: if its directory is a copy, start with an empty one",
@@ -263,7 +263,9 @@ mod tests {
                 .is_ok()
         };
         let token = [7; 32];
-        put_token(&metadata, &token, storage, 60_000).await.unwrap();
+        put_token(&metadata, NodeId(1), &token, storage, 60_000)
+            .await
+            .unwrap();
         assert!(!is_admitted(node(7, voter), &token).await);
         assert!(is_admitted(node(7, storage), &token).await);
 

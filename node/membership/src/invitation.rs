@@ -51,7 +51,7 @@ impl PeerResponder for Inviter {
             Roles::of(&Role::ALL),
         );
         tokio::select! {
-            stored = tokens::put_token(metadata.as_ref(), &secret, roles, TOKEN_MS) => {
+            stored = tokens::put_token(metadata.as_ref(), self.issuer.node, &secret, roles, TOKEN_MS) => {
                 if let Err(error) = stored {
                     return State::Unavailable(error.to_string());
                 }

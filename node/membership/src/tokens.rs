@@ -1,4 +1,4 @@
-//! Creates and registers join tokens.
+//! Creates, registers and lists join tokens.
 
 use std::path::Path;
 
@@ -6,11 +6,15 @@ use bytes::Bytes;
 use cairn_digest::Sha256;
 use cairn_dirs::identity::node_dir::NodeDir;
 use cairn_host::{Fatal, files};
+use cairn_model::NodeId;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_rpc::MetadataService;
 use cairn_rpc::quic::join::JoinToken;
 use cairn_rpc::quic::{ClusterId, PublicKey, Roles};
-use cairn_wire::metadata::PutJoinToken;
+use cairn_wire::metadata::answer::Answer;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::query::Query;
+use cairn_wire::metadata::{ListJoinTokens, PutJoinToken, StoredJoinToken};
 use cairn_world::Entropy;
 use zeroize::Zeroizing;
 
@@ -25,9 +29,10 @@ pub fn digest(secret: &[u8]) -> Bytes {
     Bytes::copy_from_slice(&Sha256::of(secret))
 }
 
-/// Registers a join token.
+/// Registers a join token, which ends if the voter `creator` is removed.
 pub async fn put_token(
     metadata: &dyn MetadataService,
+    creator: NodeId,
     secret: &[u8; 32],
     roles: Roles,
     lifetime_ms: u64,
@@ -36,14 +41,28 @@ pub async fn put_token(
         digest: digest(secret),
         roles: roles.bits(),
         lifetime_ms,
+        creator: creator.0,
     });
     startup_calls::command(metadata, command).await.map(drop)
+}
+
+/// Lists the unused join tokens, including expired ones.
+pub async fn list(metadata: &dyn MetadataService) -> Result<Vec<StoredJoinToken>, Fatal> {
+    if startup_calls::cluster(metadata).await?.feature_level < LEVEL_OF_SAFE_DEFAULTS {
+        let why = "they can be listed and revoked only after all members have been upgraded to this release";
+        return Err(Fatal::new("join tokens", why));
+    }
+    match startup_calls::ask(metadata, Query::ListJoinTokens(ListJoinTokens {})).await? {
+        Answer::JoinTokens(found) => Ok(found.tokens),
+        _ => Err(Fatal::new("metadata", "an unexpected response")),
+    }
 }
 
 /// What a voter needs to create join tokens.
 #[derive(Debug)]
 pub struct TokenIssuer {
     cluster: ClusterId,
+    pub(crate) node: NodeId,
     authority: PublicKey,
 }
 
@@ -52,6 +71,7 @@ impl TokenIssuer {
     pub fn of(node_dir: &NodeDir) -> Result<Self, Fatal> {
         Ok(Self {
             cluster: node_dir.profile.cluster,
+            node: node_dir.profile.node,
             authority: node_dir.authority()?.key().public(),
         })
     }
@@ -67,7 +87,7 @@ impl TokenIssuer {
     ) -> Result<Zeroizing<String>, Fatal> {
         let mut secret = Zeroizing::new([0; 32]);
         entropy.fill(secret.as_mut_slice());
-        put_token(metadata, &secret, roles, lifetime_ms).await?;
+        put_token(metadata, self.node, &secret, roles, lifetime_ms).await?;
         Ok(self.token(secret, addresses).text())
     }
 

@@ -12,6 +12,26 @@ pub struct SiteToken {
     pub token: String,
 }
 
+/// The join tokens that can still be used.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct TokenList {
+    /// The tokens, without their secrets.
+    pub tokens: Vec<ListedToken>,
+}
+
+/// An unused join token.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ListedToken {
+    /// The ID, which the audit log also names.
+    pub id: String,
+    /// When the token expires, in ISO 8601.
+    pub expires: String,
+    /// The identity or the node that has created the token.
+    pub creator: String,
+    /// `site`, or the roles of a node.
+    pub admits: String,
+}
+
 /// The sites as one of them sees them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[schema(as = Sites)]

@@ -45,6 +45,7 @@ macro_rules! implement_codec {
 }
 
 implement_codec!(
+    metadata::AuditEvent,
     metadata::Entry,
     metadata::Reply,
     metadata::Request,

@@ -7,6 +7,7 @@
 //!   header 8 B | payload: one protobuf message, or raw bytes where the protocol allows it
 //! ```
 
+pub mod audit_events;
 pub mod backup;
 pub mod catalog;
 mod chunk_frames;
@@ -18,6 +19,7 @@ pub mod commits;
 pub mod doubt;
 pub mod frame;
 pub mod jobs;
+pub mod join_tokens;
 pub mod listing;
 pub mod pools;
 pub mod rollbacks;

@@ -27,6 +27,8 @@ pub mod iam;
 pub mod ldap;
 pub mod person;
 pub mod rates;
+mod stored_caller;
+mod stored_conditions;
 pub mod sts;
 pub mod trail;
 pub mod tuning;
@@ -51,6 +53,8 @@ pub use caller::{
 };
 pub use display_names::DisplayNames;
 pub use rates::RateLimits;
+pub use stored_caller::StoredCaller;
+pub use stored_conditions::StoredConditions;
 pub use users::ForeignKeys;
 pub use users::TransientKeys;
 pub use users::User;

@@ -4,29 +4,14 @@
 //! key no longer works, because it may have leaked. Whoever resumes the job then vouches for it, so that it can outlive a
 //! rotated key. Conditions of policies see the circumstances of the submission, such as the address of the client.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_data::origin::Principal;
 use cairn_identity::iam::KeyHolder;
-use cairn_identity::{Identity, Origin, User};
-use cairn_model::planted::{Bug, planted};
+use cairn_identity::{Identity, Origin, StoredConditions, User};
 use cairn_objects::{Code, S3Error};
-use cairn_policy::{Context, Key, Plain};
 use cairn_service::Service;
 use serde::{Deserialize, Serialize};
-
-/// The condition keys whose values a job keeps.
-const KEPT: [Plain; 7] = [
-    Plain::SourceIp,
-    Plain::SecureTransport,
-    Plain::UserAgent,
-    Plain::RequestedRegion,
-    Plain::S3TlsVersion,
-    Plain::S3AuthType,
-    Plain::S3SignatureVersion,
-];
 
 /// The submitter of a job, and the circumstances of the submission.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +25,7 @@ pub(super) struct Submitter {
     /// The access key that signed the submission. Older releases and schedules name none, and any key of the user will do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     access_key: Option<String>,
-    circumstances: Circumstances,
+    circumstances: StoredConditions,
 }
 
 /// Which access keys of its submitter let a job work.
@@ -64,22 +49,6 @@ pub(super) enum Standing {
     Locked(String),
 }
 
-/// The values of condition keys by their names.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Circumstances(BTreeMap<String, String>);
-
-impl Context for Circumstances {
-    fn value(&self, key: &Key, index: usize) -> Option<Cow<'_, str>> {
-        match key {
-            Key::Plain(key) if index == 0 => {
-                let value = self.0.get(key.name())?;
-                Some(Cow::Borrowed(value))
-            }
-            _ => None,
-        }
-    }
-}
-
 impl Submitter {
     /// Describes the origin of a request.
     ///
@@ -97,19 +66,12 @@ impl Submitter {
                 "A job can outlive temporary credentials. Submit it with a permanent access key.";
             return Err(S3Error::because(Code::AccessDenied, message));
         };
-        let value = |key: &Plain| {
-            if *key == Plain::SourceIp && planted(Bug::AccessJobForgetsClient) {
-                return None;
-            }
-            let value = origin.conditions.value(&Key::Plain(*key), 0)?;
-            Some((key.name().to_owned(), value.into_owned()))
-        };
         Ok(Self {
             account: user.id.clone(),
             user: id,
             arn: user.arn(),
             access_key: (!user.access_key.is_empty()).then(|| user.access_key.clone()),
-            circumstances: Circumstances(KEPT.iter().filter_map(value).collect()),
+            circumstances: StoredConditions::of(origin),
         })
     }
 
@@ -192,7 +154,7 @@ pub(super) async fn origin_of(
     let Some(submitter) = submitter else {
         return Ok(Origin {
             user: Arc::new(User::cluster()),
-            conditions: Arc::new(Circumstances::default()),
+            conditions: Arc::new(StoredConditions::default()),
         });
     };
     let user = service

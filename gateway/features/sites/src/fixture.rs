@@ -9,13 +9,14 @@ use cairn_api::sites::{Joining, NewSite, OptionsChange, PeerReport, Report};
 use cairn_boxed::boxed;
 use cairn_fakes::FakeMetadata;
 use cairn_fakes::keyspace::cluster::ClusterKey;
+use cairn_identity::Credentials;
 use cairn_objects::VersionId;
 use cairn_rpc::quic::{NodeKey, PublicKey};
 use cairn_rpc::sites::{
     SiteAddress, SiteCaller, SiteConnection, SiteNetwork, SiteServer, Unreachable,
 };
 use cairn_service::BucketAccess;
-use cairn_service_testing::{TestGateway, new_metadata};
+use cairn_service_testing::{ROOT_KEY, TestGateway, new_metadata, origin_of};
 use cairn_telemetry::Registry;
 use cairn_wire::frame::FrameType;
 use cairn_wire::sites::request::Call;
@@ -144,6 +145,18 @@ impl SiteNetwork for FakeNetwork {
     }
 }
 
+impl Exchange {
+    pub(crate) async fn token_of_root(&self, site: NewSite) -> String {
+        let credentials = Credentials {
+            access_key: ROOT_KEY,
+            session_token: None,
+        };
+        let root = origin_of(&self.service, ROOT_KEY).await;
+        let creator = self.service.identities.store_caller(&root, credentials);
+        self.token(site, creator.await.unwrap()).await.unwrap()
+    }
+}
+
 /// A cluster with one gateway.
 pub(crate) struct TestSite {
     pub(crate) exchange: Arc<Exchange>,
@@ -173,7 +186,7 @@ impl TwoSites {
             addresses: vec!["east.example:1".to_owned()],
             ..NewSite::default()
         };
-        east.exchange.token(site).await.unwrap();
+        east.exchange.token_of_root(site).await;
         east.gateway.create_bucket(BUCKET).await;
         Self {
             east,
@@ -184,7 +197,7 @@ impl TwoSites {
 
     pub(crate) async fn join(&self) {
         let joining = Joining {
-            token: self.east.exchange.token(NewSite::default()).await.unwrap(),
+            token: self.east.exchange.token_of_root(NewSite::default()).await,
             name: "west".to_owned(),
             addresses: vec!["west.example:1".to_owned()],
             ..Joining::default()

@@ -79,10 +79,12 @@ impl Exchange {
     }
 }
 
-/// Returns the addresses of the cluster that is to be [called](crate::offers), until it has joined or the token has expired.
+/// Returns the addresses of the cluster that is to be [called](crate::offers), until it has joined or the token has ended.
 pub(crate) async fn invited(exchange: &Exchange) -> Result<Option<Vec<String>>, SiteError> {
     let invitation: Invitation = documents::read(&exchange.service, documents::INVITATION).await?;
-    if invitation.end_ms <= exchange.service.clock.wall() {
+    if invitation.end_ms <= exchange.service.clock.wall()
+        || exchange.has_token_ended(&invitation.token).await?
+    {
         return Ok(None);
     }
     let members = exchange.require_members().await?;

@@ -89,6 +89,7 @@ mod tests;
 mod token;
 mod transfer;
 mod tuning;
+mod unused_tokens;
 
 pub use error::SiteError;
 pub use exchange::Exchange;

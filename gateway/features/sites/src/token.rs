@@ -1,4 +1,4 @@
-//! The tokens with which sites join. The site that has made one stores nothing until it is used.
+//! The tokens with which sites join. The site that has made one [registers](crate::unused_tokens) it, but stores no secret.
 //!
 //! ```text
 //!   secret   end in ms u64 | 16 random bytes | HMAC-SHA-256(seed of the site, "cairn site token 1" | both)

@@ -16,7 +16,8 @@ use cairn_wire::metadata::{
 };
 
 use super::{
-    Context, Stop, Transaction, changes, disk_states, generation, malformed, refuse, repairs,
+    Context, Stop, Transaction, changes, disk_states, generation, join_tokens, malformed, refuse,
+    repairs,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -163,6 +164,7 @@ pub(super) fn remove_node(
         return refuse(Refusal::InUse);
     }
     txn.delete(&key);
+    join_tokens::revoke_of_node(txn, key.0)?;
     changes::log_member(txn, context, ChangeEvent::NodeRemoved, key.0, Bytes::new())?;
     Ok(Reply::default())
 }
@@ -192,6 +194,7 @@ pub(super) fn lose_node(
         cluster.leaving.push(LeavingDisk { disk, lost: true });
     }
     cluster.maintenance.retain(|one| one.node != key.0);
+    join_tokens::revoke_of_node(txn, key.0)?;
     node.roles = Role::None as u32;
     txn.put(&key, &node);
     txn.put(&ClusterKey, &cluster);

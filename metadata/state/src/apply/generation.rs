@@ -23,7 +23,8 @@ use cairn_wire::metadata::{
 };
 
 use super::{
-    Context, Stop, Transaction, changes, checks, cluster, malformed, refuse, reply_with, rollbacks,
+    Context, Stop, Transaction, changes, checks, cluster, join_tokens, malformed, refuse,
+    reply_with, rollbacks,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -46,6 +47,8 @@ pub(super) fn bump(
     end_sessions(txn, generation)?;
     raise_epochs(txn, generation)?;
     checks::forget_all(txn)?;
+    // The abandoned history may have used or revoked the restored tokens.
+    join_tokens::revoke_all(txn, context)?;
     if command.voter != 0 {
         leave_voter(txn, command.voter)?;
     }

@@ -12,14 +12,17 @@
 //! not used again.
 
 use bytes::Bytes;
-use cairn_model::format_version::{LEVEL_OF_ISOLATION, LEVEL_OF_SAFE_MERGES};
+use cairn_model::format_version::{
+    LEVEL_OF_ISOLATION, LEVEL_OF_SAFE_DEFAULTS, LEVEL_OF_SAFE_MERGES,
+};
 use cairn_model::limits;
+use cairn_wire::join_tokens::token_id;
 use cairn_wire::metadata::{
     AddDisks, ChangeEvent, Disk, MoveNode, Node, PlaceTable, PutJoinToken, Refusal, RegisterNode,
     Reply, Role,
 };
 
-use super::{Context, Stop, Transaction, changes, cluster, malformed, pools, refuse};
+use super::{Context, Stop, Transaction, audit_events, changes, cluster, malformed, pools, refuse};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::node::{JoinTokenKey, JoinTokenRow, NodeKey};
@@ -34,7 +37,7 @@ fn check_roles(roles: u32) -> Result<(), Stop> {
     Ok(())
 }
 
-fn digest(bytes: &Bytes) -> Result<JoinTokenKey, Stop> {
+pub(super) fn digest(bytes: &Bytes) -> Result<JoinTokenKey, Stop> {
     match <[u8; 32]>::try_from(bytes.as_ref()) {
         Ok(digest) => Ok(JoinTokenKey(digest)),
         Err(_) => malformed("a digest is 32 bytes"),
@@ -67,9 +70,33 @@ pub(super) fn put_token(
     let row = JoinTokenRow {
         roles: command.roles,
         end_ms: context.now_ms + command.lifetime_ms,
+        creator: if context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+            command.creator
+        } else {
+            0
+        },
     };
+    // A machine that has the cluster secret gets the same token at each attempt.
+    if txn.get(&key)?.is_none() {
+        record_token(txn, context, "CreateJoinToken", &key, row.creator)?;
+    }
     txn.put(&key, &row);
     Ok(Reply::default())
+}
+
+/// Records for the audit log that a node has created or used a token.
+fn record_token(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    operation: &str,
+    token: &JoinTokenKey,
+    node: u64,
+) -> Result<(), Stop> {
+    let targets = [
+        ("join-token", token_id(&token.0)),
+        ("node", format!("{node:016x}")),
+    ];
+    audit_events::record(txn, context, operation, &targets)
 }
 
 /// Adds a node that has a valid token, and deletes the token. If the same node registers again,
@@ -119,6 +146,7 @@ pub(super) fn register(
     };
     txn.put(&key, &row);
     changes::log_member(txn, context, ChangeEvent::NodeJoined, key.0, Bytes::new())?;
+    record_token(txn, context, "UseJoinToken", &token, key.0)?;
     Ok(Reply::default())
 }
 
@@ -142,6 +170,7 @@ fn return_role(
         _ => return refuse(Refusal::NoSuchToken),
     }
     txn.delete(token);
+    record_token(txn, context, "UseJoinToken", token, node.node)?;
     txn.put(&NodeKey(node.node), &node);
     Ok(Reply::default())
 }

@@ -19,6 +19,7 @@ mod generation;
 mod history;
 mod imports;
 mod jobs;
+mod join_tokens;
 mod leases;
 mod level;
 mod lifecycle;

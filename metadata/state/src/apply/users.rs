@@ -6,7 +6,10 @@ use cairn_wire::metadata::{
     ChangeEvent, ChangeRecord, Origin, PutUser, Refusal, RemoveUser, Reply, User,
 };
 
-use super::{Context, Stop, Transaction, changes, malformed, refuse, reply_with, stamps};
+use super::{
+    Context, Stop, Transaction, audit_events, changes, join_tokens, malformed, refuse, reply_with,
+    stamps,
+};
 use crate::keyspace::deletion::{self, AccountNumberKey, AccountNumberRow};
 use crate::keyspace::user::{AccountKey, AccountRow, UserKey};
 use crate::sites::hooks::{self, AccountEvent};
@@ -36,6 +39,9 @@ pub(super) fn put(
     user.replica_of = replaced.as_ref().and_then(|row| row.replica_of.clone());
     let account_key = AccountKey(user.id.clone());
     let mut known = txn.get(&account_key)?;
+    let has_same_keys = |old: &User| old.sealed_secret == user.sealed_secret;
+    let replaces_root_keys =
+        user.root && known.is_some() && !replaced.as_ref().is_some_and(has_same_keys);
     let stamp = changes::stamp(txn, context);
     let mut changed_keys = vec![user.access_key.clone()];
     if let Some(old) = known.as_mut() {
@@ -72,7 +78,12 @@ pub(super) fn put(
     for access_key in changed_keys {
         hooks::log_key(txn, context, (&id, is_root), access_key, origin)?;
     }
-    log(txn, context, (stamp, event, id), origin)?;
+    log(txn, context, (stamp, event, id.clone()), origin)?;
+    if replaces_root_keys {
+        join_tokens::revoke_all(txn, context)?;
+        let targets = [("account", id), ("access-key", key.0)];
+        audit_events::record(txn, context, "ReplaceRootKeys", &targets)?;
+    }
     Ok(reply_with(domain))
 }
 

@@ -3,13 +3,14 @@
 use cairn_model::incarnation::pool_of;
 use cairn_wire::jobs::DATA_MOVEMENT;
 use cairn_wire::metadata::{
-    ClusterAnswer, MembersAnswer, MoveUnderWay, Node, PartitionRow, SlotRelease,
+    ClusterAnswer, JoinTokensAnswer, MembersAnswer, MoveUnderWay, Node, PartitionRow, SlotRelease,
+    StoredJoinToken,
 };
 
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, CountersKey, SettingsKey};
-use crate::keyspace::node::NodeKey;
+use crate::keyspace::node::{JoinTokenKey, NodeKey};
 use crate::keyspace::partition::{self, PartitionKey};
 use crate::query::Rows;
 
@@ -108,6 +109,21 @@ pub(crate) fn members(rows: &Rows<'_>) -> Result<MembersAnswer, ApplyError> {
         nodes: nodes(rows)?,
         disks: cluster.map(|row| row.disks).unwrap_or_default(),
     })
+}
+
+/// The unused join tokens.
+pub(crate) fn join_tokens(rows: &Rows<'_>) -> Result<JoinTokensAnswer, ApplyError> {
+    let mut tokens = Vec::new();
+    for row in rows.scan::<JoinTokenKey>(&[JoinTokenKey::PREFIX]) {
+        let (key, row) = row?;
+        tokens.push(StoredJoinToken {
+            digest: key.0.to_vec().into(),
+            roles: row.roles,
+            end_ms: row.end_ms,
+            creator: row.creator,
+        });
+    }
+    Ok(JoinTokensAnswer { tokens })
 }
 
 fn nodes(rows: &Rows<'_>) -> Result<Vec<Node>, ApplyError> {

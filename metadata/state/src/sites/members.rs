@@ -11,7 +11,9 @@ use cairn_wire::metadata::{
 
 use super::progress::{self, Exchange};
 use super::{Source, accounts, encoding, joining, leaving, local_buckets, returning, sums};
-use crate::apply::{Context, Stop, Transaction, changes, malformed, refuse, stamps, usage};
+use crate::apply::{
+    Context, Stop, Transaction, changes, join_tokens, malformed, refuse, stamps, usage,
+};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -70,6 +72,7 @@ fn change_member(
     if must_wait {
         return refuse(Refusal::AwaitsSites);
     }
+    let is_new = matches!(change, Change::Add(_));
     let mut row = match change {
         Change::Add(row) => added(txn, progress, row)?,
         Change::Remove(member) if member != progress.member.0 => {
@@ -91,6 +94,9 @@ fn change_member(
     put(txn, &mut exchange, &row)?;
     log(txn, context, &row, position, origin)?;
     progress::store(txn, &exchange)?;
+    if is_new {
+        join_tokens::use_site_token(txn, context, &row)?;
+    }
     Ok(Reply::default())
 }
 

@@ -42,6 +42,15 @@ routes! {
         access Operator(ControlSites);
         request sites::NewSite = {"name": "east", "addresses": ["s3.east.example:9200"], "versioning": true};
 
+    /// Lists the tokens of this site that can still be used
+    SiteTokens: Get "/v1/site/token" -> 200 sites::TokenList;
+        access Operator(ControlSites);
+
+    /// Revokes tokens of this site, and lists the remaining tokens
+    RevokeSiteToken: Delete "/v1/site/token" -> 200 sites::TokenList;
+        access Operator(ControlSites);
+        query id: &str, about("The ID of one token. Without it, all tokens are revoked.");
+
     /// Joins other sites: empty, with data, or after a removal
     JoinSites: Post "/v1/site/join" -> 200 sites::Report;
         access Operator(ControlSites);

@@ -3,9 +3,10 @@
 use cairn_api::routes;
 use cairn_api::sites::{
     Bandwidth, BucketOptions, Comparison, ConflictPage, Digest, JoinCheck, Report, SiteDeparture,
-    SiteToken,
+    SiteToken, TokenList,
 };
 use cairn_exchange::SiteError;
+use cairn_identity::Credentials;
 use cairn_service::access::BucketAction;
 use http::StatusCode;
 
@@ -58,8 +59,23 @@ pub(super) async fn repair(call: Call<routes::RepairSite>) -> ApiResult<Report> 
 
 pub(super) async fn token(call: Call<routes::SiteToken>) -> ApiResult<SiteToken> {
     let site = call.document("a site")?;
-    let token = call.exchange.token(site).await?;
+    let signature = call.caller.signature.as_ref();
+    let credentials = Credentials {
+        access_key: signature.map_or("", |signature| signature.access_key()),
+        session_token: call.caller.head.session_token()?,
+    };
+    let identities = &call.service.identities;
+    let creator = identities.store_caller(&call.origin, credentials).await?;
+    let token = call.exchange.token(site, creator).await?;
     Ok(SiteToken { token })
+}
+
+pub(super) async fn list_tokens(call: Call<routes::SiteTokens>) -> ApiResult<TokenList> {
+    Ok(call.exchange.list_tokens().await?)
+}
+
+pub(super) async fn revoke_tokens(call: Call<routes::RevokeSiteToken>) -> ApiResult<TokenList> {
+    Ok(call.exchange.revoke_tokens(call.query().get("id")).await?)
 }
 
 pub(super) async fn join(call: Call<routes::JoinSites>) -> ApiResult<Report> {

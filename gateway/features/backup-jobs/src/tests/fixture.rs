@@ -297,6 +297,7 @@ impl Store {
             digest: vec![id; 32].into(),
             roles,
             lifetime_ms: 60_000,
+            creator: 0,
         }));
         let node = wire::Node {
             node: id.into(),

@@ -115,7 +115,7 @@ async fn a_join_of_an_older_sponsor_changes_nothing_here_and_can_be_repeated() {
     east.put("key", "text").await;
     run_level(east, network, LEVEL_FLOOR - 1).await;
     let joining = Joining {
-        token: east.exchange.token(NewSite::default()).await.unwrap(),
+        token: east.exchange.token_of_root(NewSite::default()).await,
         name: "west".to_owned(),
         addresses: vec!["west.example:1".to_owned()],
         ..Joining::default()

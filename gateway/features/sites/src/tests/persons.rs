@@ -30,7 +30,7 @@ fn configure(site: &TestSite) {
 
 async fn joining(east: &TestSite) -> Joining {
     Joining {
-        token: east.exchange.token(NewSite::default()).await.unwrap(),
+        token: east.exchange.token_of_root(NewSite::default()).await,
         name: "west".to_owned(),
         addresses: vec!["west.example:1".to_owned()],
         ..Joining::default()

@@ -123,7 +123,7 @@ async fn a_returning_site_keeps_the_version_that_it_owes() {
         .change_row(&ProgressKey, |row| row.horizon = row.vector.clone());
     restore(&east);
     let joining = Joining {
-        token: west.exchange.token(NewSite::default()).await.unwrap(),
+        token: west.exchange.token_of_root(NewSite::default()).await,
         name: "east".to_owned(),
         addresses: vec!["east.example:1".to_owned()],
         drop_forgotten: true,
@@ -155,7 +155,7 @@ async fn the_replacement_of_a_lost_site_gets_the_kept_objects_until_the_owed_key
     let north = TestSite::start(3, &network);
     pass(1).await;
     let joining = Joining {
-        token: west.exchange.token(NewSite::default()).await.unwrap(),
+        token: west.exchange.token_of_root(NewSite::default()).await,
         name: "north".to_owned(),
         addresses: vec!["north.example:1".to_owned()],
         ..Joining::default()

@@ -27,7 +27,7 @@ async fn the_sessions_of_root_end_where_a_join_adds_buckets() {
         let (of_east, of_west) = (session(&east).await, session(&west).await);
         assert!(works(&east, &of_east).await && works(&west, &of_west).await);
         let joining = Joining {
-            token: east.exchange.token(NewSite::default()).await.unwrap(),
+            token: east.exchange.token_of_root(NewSite::default()).await,
             name: "west".to_owned(),
             addresses: vec!["west.example:1".to_owned()],
             allow_access: true,

@@ -172,7 +172,7 @@ async fn a_store_that_its_peer_still_calls_says_so_and_can_join_again() {
             .contains("keeps calling")
     );
     let joining = Joining {
-        token: east.exchange.token(NewSite::default()).await.unwrap(),
+        token: east.exchange.token_of_root(NewSite::default()).await,
         name: "west".to_owned(),
         addresses: vec!["west.example:1".to_owned()],
         ..Joining::default()
@@ -217,7 +217,7 @@ async fn the_check_of_a_return_lists_the_deletions_that_it_would_apply() {
     pass(5).await;
     east.delete("deleted", deleted).await;
     let joining = Joining {
-        token: east.exchange.token(NewSite::default()).await.unwrap(),
+        token: east.exchange.token_of_root(NewSite::default()).await,
         name: "west".to_owned(),
         addresses: vec!["west.example:1".to_owned()],
         ..Joining::default()

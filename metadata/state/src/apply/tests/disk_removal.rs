@@ -160,6 +160,7 @@ fn a_node_leaves_when_it_has_no_disks() {
             digest: vec![name; 32].into(),
             roles: Role::Storage as u32,
             lifetime_ms: 1_000,
+            creator: 0,
         }));
         state.done(Command::RegisterNode(RegisterNode {
             token: vec![name; 32].into(),
@@ -234,6 +235,7 @@ fn a_server_that_becomes_a_node_brings_its_disks_into_its_zone_and_remembers_who
             digest: vec![1; 32].into(),
             roles,
             lifetime_ms: 60_000,
+            creator: 0,
         }));
         state.done(Command::RegisterNode(RegisterNode {
             token: vec![1; 32].into(),

@@ -46,6 +46,7 @@ fn token(name: u8, roles: u32, lifetime_ms: u64) -> Command {
         digest: vec![name; 32].into(),
         roles,
         lifetime_ms,
+        creator: 0,
     })
 }
 
@@ -158,6 +159,7 @@ fn invalid_nodes_and_tokens_are_refused() {
             digest: Bytes::from_static(b"short"),
             roles: STORAGE,
             lifetime_ms: HOUR,
+            creator: 0,
         }),
     ];
     for command in wrong {
@@ -196,6 +198,7 @@ fn tokens_are_bounded_and_those_past_their_end_make_room() {
             digest: digest.into(),
             roles: STORAGE,
             lifetime_ms: HOUR,
+            creator: 0,
         })
     };
     for number in 0..limits::JOIN_TOKENS_MAX {

@@ -95,12 +95,12 @@ impl World {
             addresses: addresses(first),
             ..NewSite::default()
         };
-        first.exchange().token(site).await.unwrap();
+        first.exchange().token_of_root(site).await;
         first.gateway.create_bucket(PLAIN).await;
         first.gateway.create_versioned_bucket(VERSIONED).await;
         for site in others {
             let joining = Joining {
-                token: first.exchange().token(NewSite::default()).await.unwrap(),
+                token: first.exchange().token_of_root(NewSite::default()).await,
                 name: site.name(),
                 addresses: addresses(site),
                 ..Joining::default()
