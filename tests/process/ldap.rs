@@ -144,6 +144,16 @@ fn check_wrong_sign_ins(site: &Site, server: &Server<'_>) {
     }
 }
 
+/// Checks that the list of all keys has anna's personal key, with its owner and its use.
+fn check_key_list(server: &Server<'_>) {
+    let keys = must_run(&mut server.admin(&["key", "list", "--all-accounts"]));
+    let key = keys.lines().find(|key| key.starts_with("annaskey\t"));
+    let is_described = |key: &str| {
+        key.contains("\tpersonal\t") && key.contains("/ldap/") && !key.contains("never")
+    };
+    assert!(key.is_some_and(is_described), "{keys}");
+}
+
 #[test]
 fn the_variables_and_clients_of_minio_work() {
     if Tool::Mc.find().is_none() || Tool::MinioPython.find().is_none() {
@@ -201,6 +211,7 @@ fn the_variables_and_clients_of_minio_work() {
         "policy detach new readwrite --user uid=anna,{PEOPLE}"
     )));
     assert_eq!(status(&server, "annaskey", "GET"), 403);
+    check_key_list(&server);
     must_run(&mut mc("accesskey remove new annaskey"));
     server.stop();
 
