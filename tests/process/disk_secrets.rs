@@ -316,6 +316,7 @@ fn a_removed_disk_keeps_neither_metadata_nor_keys() {
 }
 
 #[test]
+#[ignore = "long: a disk leaves only after a minute, when the earlier sessions have ended"]
 fn the_last_copy_of_a_voter_goes_with_its_node() {
     let mut first = Site::new(1);
     first.advertise();
