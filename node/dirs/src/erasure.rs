@@ -51,7 +51,7 @@ pub fn erase_disk(
     if let Some(key) = key_in(dir).filter(|_| identity::sealed::supplied().is_none())
         && !others
             .iter()
-            .any(|other| key_in(other).is_some_and(|copy| copy.overlaps(&key)))
+            .any(|other| key_in(other).is_some_and(|copy| copy.with(&key) == copy))
     {
         return Err(Fatal::new(
             dir.display(),
