@@ -100,9 +100,16 @@ fn sweep(store: &mut dyn Store, sizes: &[usize], end: End, seed: u64) {
             }
         }
     }
+    if end == End::Stop {
+        // This truncates the preallocated segments, which take seconds to search.
+        store.restart(end);
+        objects.client = store.client();
+    }
     // The search is worth nothing if it cannot see the markers.
-    markers::must_find(&directories, &objects.contents());
-    markers::must_find(&directories, &objects.names());
+    markers::must_find(
+        &directories,
+        &[objects.contents(), objects.names()].concat(),
+    );
     store.admin(&["bucket", "compression", PACKED, "on", "--wait"]);
 
     objects.remove_half();
