@@ -235,11 +235,6 @@ fn add_account(client: &Client, args: NewUserArgs) -> Result<(), Fatal> {
             "This is a separate account, which cannot see the buckets of other accounts.\nTo create a user for an existing bucket, use --bucket.",
         );
     }
-    if args.id == ROOT {
-        console::line(
-            "servers of a cluster update their file root-credentials, but on a storage node that file keeps the old keys",
-        );
-    }
     Ok(())
 }
 
