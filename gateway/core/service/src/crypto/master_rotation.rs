@@ -109,7 +109,7 @@ impl Service {
         let (views, metadata) = (&self.path.views, &self.path.metadata);
         let what = "Rotations of the master key";
         views
-            .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "the key stays as it is")
+            .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "this request")
             .await?;
         let sites = metadata.sites(wire::GetSites {}).await;
         if sites.map_err(S3Error::from)?.progress.is_some() {
