@@ -177,8 +177,12 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
             "this debug build is slow; for real use, build target/release/cairn with `cargo build --release`"
         );
     }
-    if let Command::Backup(_) | Command::Export(_) = command {
-        cairn_dirs::budget::avoid_huge_pages();
+    match command {
+        Command::Server(server) => allocator::fit_into_budget(server.memory.memory),
+        Command::StorageNode(node) => allocator::fit_into_budget(node.memory.memory),
+        Command::Gateway(gateway) => allocator::fit_into_budget(gateway.memory.memory),
+        Command::Backup(_) | Command::Export(_) => cairn_dirs::budget::avoid_huge_pages(),
+        _ => {}
     }
     dev::follow_parent()?;
     command.install_proxy()
