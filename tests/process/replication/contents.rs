@@ -16,7 +16,7 @@ use crate::minio::Minio;
 pub(super) const PART_LEN: usize = 5 << 20;
 const DESCRIBED: &str = "a b+c%é";
 /// The headers that a replica shares with its source.
-const KEPT: [&str; 11] = [
+const KEPT: [&str; 12] = [
     "cache-control",
     "content-length",
     "content-type",
@@ -24,6 +24,7 @@ const KEPT: [&str; 11] = [
     "x-amz-checksum-crc32",
     "x-amz-checksum-sha256",
     "x-amz-meta-team",
+    "x-amz-meta-word",
     "x-amz-object-lock-legal-hold",
     "x-amz-object-lock-mode",
     "x-amz-object-lock-retain-until-date",
@@ -107,6 +108,8 @@ fn details_arrive(here: &Client, there: &Client) {
         .header("content-type", "text/x-test")
         .header("x-amz-checksum-sha256", &Algorithm::Sha256.of(b"described"))
         .header("x-amz-meta-team", "blue")
+        // The text of this value is itself an encoded-word.
+        .header("x-amz-meta-word", "=?UTF-8?B?PT9VVEYtOD9CP1lRPT0/PQ==?=")
         .header("x-amz-tagging", "year=2030&x=a%20b");
     write(here, &described.body("described"));
     // rustfs#5105: the other site refuses locked objects.

@@ -243,6 +243,15 @@ impl Store {
         self.local.is_some() || self.software.get() == Some(&Software::Minio)
     }
 
+    /// Remembers what the store is, once the headers of a response show that.
+    fn recognize(&self, headers: &HeaderMap) {
+        if self.software.get().is_none()
+            && let Some(software) = Software::of(headers, self.clock.wall())
+        {
+            self.software.get_or_init(|| software);
+        }
+    }
+
     /// Returns what the store is. If no response has shown that so far, `bucket` is listed.
     #[boxed]
     pub async fn software(&self, bucket: Option<&str>) -> Result<Option<Software>, S3Error> {

@@ -106,6 +106,11 @@ impl StoreLine {
         self.bandwidth.rate.store(rate, Ordering::Relaxed);
     }
 
+    /// Returns whether the store has identified itself as MinIO in a response so far.
+    pub(crate) fn is_minio(&self) -> bool {
+        matches!(&self.endpoint, StoreEndpoint::Target(store) if store.is_minio())
+    }
+
     /// Waits until another key may be copied.
     pub(crate) async fn lane(&self) -> Option<SemaphorePermit<'_>> {
         self.lanes.acquire().await.ok()

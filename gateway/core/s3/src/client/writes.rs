@@ -10,12 +10,12 @@ use crate::api::{CompletedPart, acl, object_lock};
 use crate::object_headers::{self, ObjectHeaders, Overrides, encoded_words, tags};
 use crate::xml::write;
 
-/// Returns the headers with which an upload gives an object these.
+/// Returns the headers with which an upload gives an object these. For a store that decodes metadata, they also need
+/// [`object_headers::prepare_metadata_for_upload`].
 #[must_use]
 pub fn object_headers(stored: &ObjectHeaders) -> HeaderMap {
     let mut headers = HeaderMap::new();
     object_headers::write(stored, &Overrides::default(), &mut headers);
-    object_headers::prepare_metadata_for_upload(&mut headers);
     headers.remove("x-amz-tagging-count");
     headers.remove("x-amz-restore");
     if !stored.tags.is_empty()
@@ -157,6 +157,7 @@ mod tests {
             ..ObjectHeaders::default()
         };
         let mut headers = object_headers(&stored);
+        object_headers::prepare_metadata_for_upload(&mut headers);
         assert!(!headers.contains_key("x-amz-restore"));
         headers.insert("host", HeaderValue::from_static("localhost"));
         let head = Head::new(http::Method::PUT, &http::Uri::from_static("/b/k"), headers);

@@ -214,9 +214,7 @@ impl Store {
         };
         let response = answered.map_err(|error| self.explain(error))?;
         let (headers, now_ms) = (response.headers(), self.clock.wall());
-        if let Some(software) = client::Software::of(headers, now_ms) {
-            self.software.get_or_init(|| software);
-        }
+        self.recognize(headers);
         if let Some(date) = text(headers, DATE.as_str()).and_then(Timestamp::from_http_date) {
             self.first_date.get_or_init(|| date);
         }

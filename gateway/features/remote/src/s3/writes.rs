@@ -229,6 +229,7 @@ impl Store {
         let advice = (!self.allows_private)
             .then_some("private addresses need --replication-private-addresses");
         let response = response.map_err(|error| error.advise(advice))?;
+        self.recognize(response.headers());
         let answer = if is_head && response.status().is_success() {
             Answer::read(response.map(|_| Outgoing::default())).await?
         } else {

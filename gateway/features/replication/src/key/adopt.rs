@@ -7,6 +7,7 @@ use cairn_objects::VersionId;
 use cairn_objects::settings::Replication;
 use cairn_remote::s3::Answer;
 use cairn_s3::client::{StoredVersion, writes};
+use cairn_s3::object_headers::prepare_metadata_for_upload;
 use cairn_service::attributes;
 use cairn_service::replication;
 use cairn_wire::metadata::{Encryption, EncryptionMode, Object, ReplicaDetails};
@@ -57,7 +58,8 @@ pub(super) fn is_same(source: &Object, there: &Answer) -> Option<bool> {
     let is_kept = |name: &str| {
         name.starts_with("x-amz-meta-") || name == "content-type" && stored.content_type.is_some()
     };
-    let headers = writes::object_headers(&stored);
+    let mut headers = writes::object_headers(&stored);
+    prepare_metadata_for_upload(&mut headers);
     let mut kept = headers.iter().filter(|(name, _)| is_kept(name.as_str()));
     let is_shown = |(name, sent)| {
         let shown = there.headers.get::<&HeaderName>(name);

@@ -14,6 +14,7 @@ use cairn_objects::settings::ReplicationRule;
 use cairn_objects::{Code, S3Error, VersionId};
 use cairn_remote::s3::{Answer, Call, Payload};
 use cairn_s3::client::writes::{self, StoredPart};
+use cairn_s3::object_headers::prepare_metadata_for_upload;
 use cairn_service::objects::{Found, PartRange, ReadAttributes, ReadObject, Version};
 use cairn_service::{BucketAccess, attributes};
 use cairn_wire::metadata::EncryptionMode;
@@ -120,6 +121,25 @@ fn checksum(source: &SourceVersion<'_>) -> Option<ObjectChecksum> {
 }
 
 impl KeyTask<'_> {
+    /// Encodes the metadata that the destination would decode. Unlike AWS and Cairn, MinIO returns encoded-words as they
+    /// were sent.
+    async fn encode_metadata(&self, headers: &mut HeaderMap) -> Result<(), CopyFault> {
+        let mut encoded = headers.clone();
+        prepare_metadata_for_upload(&mut encoded);
+        if encoded == *headers {
+            return Ok(());
+        }
+        // A line with new keys has had no response yet that shows what the store is.
+        let remote = self.link.remote(None);
+        if !remote.line.is_minio() {
+            remote.setting("versioning").await?;
+        }
+        if !remote.line.is_minio() {
+            *headers = encoded;
+        }
+        Ok(())
+    }
+
     /// Sends a version. Returns the ID of its replica, or `None` if it was deleted in the meantime.
     pub(super) async fn upload(
         &mut self,
@@ -127,6 +147,7 @@ impl KeyTask<'_> {
     ) -> Result<Option<String>, CopyFault> {
         self.link.require_versioning(self.order.given_at).await?;
         let mut headers = headers(source, self.link.service.clock.wall());
+        self.encode_metadata(&mut headers).await?;
         if self.link.line().omits_tags {
             headers.remove("x-amz-tagging");
         }
