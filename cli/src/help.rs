@@ -18,7 +18,7 @@ const OF_PROGRAM: Groups = &[
 const OF_ADMIN: Groups = &[
     (
         "Access",
-        "user key group role policy apply provider limit kms-key trace",
+        "user key group role policy apply provider limit kms-key rotate-master-key trace",
     ),
     (
         "Bucket",
@@ -26,7 +26,7 @@ const OF_ADMIN: Groups = &[
     ),
     (
         "Cluster",
-        "cluster space disk node repair lost coding storage-class clock backup",
+        "cluster space purge disk node repair lost coding storage-class clock backup",
     ),
     ("Migration", "import import-iam omission"),
     ("Other", "help"),

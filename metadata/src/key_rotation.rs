@@ -12,7 +12,9 @@ use crate::service::Metadata;
 /// Why the master key cannot be rotated now.
 #[derive(Debug, thiserror::Error)]
 enum Obstacle {
-    #[error("the node {voter} has not confirmed its keys, and every node that may vote must: {why}")]
+    #[error(
+        "the node {voter} has not confirmed its keys, and every node that may vote must: {why}"
+    )]
     Unconfirmed { voter: String, why: String },
     #[error(
         "the master key is supplied to some voters and stored by others. Restart every voter with --master-key-file"
