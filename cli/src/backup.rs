@@ -2,7 +2,6 @@
 
 mod contents;
 mod create;
-pub(crate) mod key_copy;
 mod list;
 mod recover;
 mod release;

@@ -20,6 +20,7 @@ mod doctor;
 mod export;
 mod health;
 mod help;
+mod key_copy;
 mod log_files;
 mod log_filter;
 mod log_lines;

@@ -21,7 +21,7 @@ enum Obstacle {
     )]
     MixedSources,
     #[error(
-        "the node {0} has no new key. Add the same new line to the key file of every server, and keep the other lines. `openssl rand -hex 32` creates a key. A voter that uses CAIRN_MASTER_KEY needs a restart with both keys, separated by a comma"
+        "the node {0} has no new key. Add the same new line at the end of the key file of every server, and keep the other lines. `openssl rand -hex 32` creates a key. A voter that uses CAIRN_MASTER_KEY needs a restart with both keys, separated by a comma"
     )]
     NotSupplied(String),
     #[error(
@@ -45,6 +45,16 @@ fn unconfirmed(voter: &Member, why: impl std::fmt::Display) -> Obstacle {
         voter: name_of(voter),
         why: why.to_string(),
     }
+}
+
+/// Only a line behind the active key is new. A store that was created with a file of several keys has not recorded the earlier
+/// lines as its predecessors, although they may have leaked.
+fn without_stale_keys(mut held: HeldKey, row: &MasterKeyRow) -> Option<HeldKey> {
+    let in_file_order = held.key.activate(&row.check)?;
+    if held.is_given && in_file_order.rotated().is_none() {
+        held.key = in_file_order.active();
+    }
+    Some(held)
 }
 
 impl Metadata {
@@ -122,7 +132,7 @@ impl Metadata {
             let held = host.confirm_key_of(voter, host.leader_vote()).await;
             held.map_err(|why| unconfirmed(voter, why))?
         };
-        let held = held.and_then(|held| held.resolve(row));
+        let held = held.and_then(|held| without_stale_keys(held, row)?.resolve(row));
         held.ok_or_else(|| unconfirmed(voter, "it lacks the current master key"))
     }
 

@@ -239,7 +239,10 @@ fn a_supplied_key_is_rotated_without_a_restart() {
     must_run(rotate(&server).arg("--prepare"));
     supply(&site, &[1]);
     assert!(must_fail(&mut rotate(&server)).contains("has no new key"));
+    // A line before the active key may be a leaked key of an earlier store.
     supply(&site, &[2, 1]);
+    assert!(must_fail(&mut rotate(&server)).contains("has no new key"));
+    supply(&site, &[1, 2]);
     must_run(&mut rotate(&server));
     write(&server, "after");
     check(&server, &["before", "after"]);

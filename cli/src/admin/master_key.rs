@@ -7,7 +7,7 @@ use cairn_api::routes;
 
 use super::Client;
 use crate::args::ConnectArgs;
-use crate::backup::key_copy;
+use crate::key_copy;
 use crate::{Fatal, console};
 
 const WHAT_IS_LEFT: &str = "\

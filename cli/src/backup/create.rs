@@ -11,13 +11,13 @@ use cairn_placement::amounts::{duration, rate, size};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::key_copy;
 use crate::Fatal;
 use crate::admin::jobs;
 use crate::args::backup::fatal;
 use crate::args::{BucketArgs, CreateBackupArgs, PruneBackupsArgs, WaitArgs, Waiting};
 use crate::client::Client;
 use crate::console::{self, printable};
+use crate::key_copy;
 use crate::status::backups;
 
 pub(super) fn create(args: &CreateBackupArgs) -> Result<(), Fatal> {

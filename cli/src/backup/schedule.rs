@@ -5,9 +5,9 @@ use cairn_api::routes;
 use cairn_api::shell_word;
 
 use super::create::{describe, is_described, name_of};
-use super::key_copy;
 use crate::args::{ForgetTargetArgs, ScheduleBackupsArgs};
 use crate::client::Client;
+use crate::key_copy;
 use crate::status::backups::status_lines;
 use crate::{Fatal, console};
 

@@ -45,7 +45,7 @@ impl UnsafePlace {
 }
 
 /// Returns the proof for a request, if the command has `--key-copy`.
-pub(super) fn proof(
+pub(crate) fn proof(
     client: &Client,
     args: &BackupClientArgs,
     writing: &WriteBackupArgs,
@@ -143,7 +143,7 @@ fn unsafe_place(
 }
 
 /// Adds the user's command, with the missing option, to a refusal that asks for the proof.
-pub(super) fn with_command(error: Fatal) -> Fatal {
+pub(crate) fn with_command(error: Fatal) -> Fatal {
     if !error.has_code(KEY_NOT_COPIED) {
         return error;
     }
