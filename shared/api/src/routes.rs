@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_target_has_its_parameters_encoded() {
-        assert_eq!(ListUsers.target(), "/v1/users");
+        assert_eq!(ListUsers::new().target(), "/v1/users");
         assert_eq!(
             DiffSnapshot::new("my-photos", "{bucket}/..")
                 .prefix("a&b ")
