@@ -58,7 +58,7 @@ pub(crate) fn proof(
     proof_from(client, named, args.store.dir.as_deref(), Some(&target)).map(Some)
 }
 
-/// Returns the proof for the last key in the copy `named`. `dir` is a data directory that the command names.
+/// Returns the proofs for all keys in the copy `named`. `dir` is a data directory that the command names.
 pub(crate) fn proof_from(
     client: &Client,
     named: &Path,
@@ -86,7 +86,8 @@ pub(crate) fn proof_from(
             format_args!("{}. {advice}", place.reason()),
         ));
     }
-    Ok(hex::encode(key.proof_of_copy()))
+    let proofs = key.ring().map(|key| hex::encode(key.proof_of_copy()));
+    Ok(proofs.collect())
 }
 
 fn standard_input() -> Result<String, Fatal> {

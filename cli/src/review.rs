@@ -58,7 +58,7 @@ pub(crate) fn access_keys(client: &Client) -> Result<(), Fatal> {
     }
     console::end_table();
     console::notice(
-        "The last use is accurate to about an hour, and does not include requests to other sites.",
+        "The last use is accurate to about an hour. It omits requests to other sites, and can omit requests in the last minute, or shortly before a crash or an outage.",
     );
     conclude("the keys of these accounts could not be read", unread)
 }

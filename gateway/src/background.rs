@@ -74,7 +74,8 @@ impl Gateway {
             BackgroundTask::new(Start::AtOnce, metrics_watch::watch_usage(inner)),
             BackgroundTask::new(Start::AtOnce, health::keep_checking(&self.health)),
             BackgroundTask::new(Start::AtOnce, health::watch_providers(inner)),
-            BackgroundTask::new(Start::AtOnce, service.identities.keep_uses(board)),
+            BackgroundTask::new(Start::AtOnce, service.identities.keep_uses(board))
+                .stopped_by(self.finish_key_uses()),
             BackgroundTask::new(Start::AtOnce, service.identities.keep_limits(board)),
             BackgroundTask::new(Start::AtOnce, service.identities.keep_ldap_owners(board)),
             BackgroundTask::new(Start::AtOnce, service.path.views.keep(board)),
@@ -140,6 +141,16 @@ impl Gateway {
             () = self.inner.clock.sleep(tuning::ACCESS_LOGS_END) => {
                 tracing::warn!("the last lines of access logs could not be written in time");
             }
+        }
+    }
+
+    async fn finish_key_uses(&self) {
+        let is_recorded = tokio::select! {
+            recorded = self.inner.service.identities.record_uses() => recorded.is_ok(),
+            () = self.inner.clock.sleep(tuning::KEY_USES_END) => false,
+        };
+        if !is_recorded {
+            tracing::info!("the last uses of access keys could not be recorded");
         }
     }
 

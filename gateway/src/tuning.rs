@@ -139,6 +139,8 @@ pub(crate) const ACCESS_LOG_LEN: usize = 4 << 20;
 pub(crate) const ACCESS_LOGS_JOB_WAIT: Duration = Duration::from_secs(120);
 /// The maximum time for the last lines of access logs when the gateway stops. It is a part of [`SESSIONS_END`].
 pub(crate) const ACCESS_LOGS_END: Duration = Duration::from_secs(5);
+/// The maximum time for recording the last uses of access keys when the gateway stops. It is a part of [`SESSIONS_END`].
+pub(crate) const KEY_USES_END: Duration = Duration::from_secs(2);
 
 /// The maximum time for which the gateway accepts connections after it was told to stop. It is a part of [`DRAIN`], so
 /// it does not prolong the shutdown.

@@ -113,6 +113,18 @@ fn set_policy(client: &Client, bucket: &str, mut statements: Vec<Value>) {
 }
 
 #[test]
+fn the_use_of_a_key_just_before_a_stop_is_recorded() {
+    let site = Site::new(1);
+    let server = site.start();
+    make_bucket(&add(&server, "acme", ""), "used");
+    server.stop();
+    let server = site.start();
+    let mut list = cairn(&server, "admin key list --all-accounts");
+    let keys = report(&mut list, &["access_key", "last_used"]);
+    assert!(keys.iter().any(|key| key.starts_with("acme 2")), "{keys:?}");
+}
+
+#[test]
 fn all_keys_are_listed_with_their_state_and_last_use() {
     let site = Site::new(1);
     let server = site.start();

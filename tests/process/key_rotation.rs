@@ -75,6 +75,16 @@ fn rotate_generated(server: &Server<'_>, site: &Site) -> String {
     must_run(with_key_copy(&mut rotate(server), &site.directories[0]))
 }
 
+/// Rotates with a copy that has these keys.
+fn rotate_with_copy(server: &Server<'_>, bytes: &[u8]) -> Command {
+    let copy = tempfile::tempdir().unwrap();
+    let text: String = bytes.iter().copied().map(line).collect();
+    std::fs::write(copy.path().join("master-key"), text).unwrap();
+    let mut command = rotate(server);
+    with_key_copy(&mut command, copy.path());
+    command
+}
+
 fn begin(server: &Server<'_>) {
     server.wait_for_writes();
     make_bucket(&server.client, "data");
@@ -187,7 +197,10 @@ fn a_generated_key_is_rotated_after_the_proof_of_its_copy() {
     must_run(rotate(&server).arg("--prepare"));
     assert!(must_fail(&mut rotate(&server)).contains("--key-copy COPY"));
     let refused = must_fail(with_key_copy(&mut rotate(&server), &stale));
-    assert!(refused.contains("not the new key"), "{refused}");
+    assert!(
+        refused.contains("does not contain the new key"),
+        "{refused}"
+    );
     let original = site.directories[0].join("master-key");
     let refused = must_fail(rotate(&server).arg("--key-copy").arg(original));
     assert!(refused.contains("in a data directory"), "{refused}");
@@ -211,7 +224,10 @@ fn a_generated_key_is_rotated_after_the_proof_of_its_copy() {
     write(&server, "after");
     in_session(&server);
     let refused = must_fail(with_key_copy(&mut rotate(&server), &site.directories[0]));
-    assert!(refused.contains("Key 2 is active"), "{refused}");
+    for part in ["Key 2 is active", "may have activated key 2", "--help"] {
+        assert!(refused.contains(part), "{refused}");
+    }
+    assert!(must_run(rotate(&server).arg("--help")).contains("cairn root-keys"));
     eventually("the rotation is audited", HANG_LIMIT, || {
         let text = std::fs::read_to_string(&log).unwrap_or_default();
         text.contains("RotateMasterKey").then_some(()).ok_or(text)
@@ -243,7 +259,11 @@ fn a_supplied_key_is_rotated_without_a_restart() {
     supply(&site, &[2, 1]);
     assert!(must_fail(&mut rotate(&server)).contains("has no new key"));
     supply(&site, &[1, 2]);
-    must_run(&mut rotate(&server));
+    assert!(must_fail(&mut rotate(&server)).contains("--key-copy COPY"));
+    assert!(
+        must_fail(&mut rotate_with_copy(&server, &[2])).contains("lacks an earlier master key")
+    );
+    must_run(&mut rotate_with_copy(&server, &[1, 2]));
     write(&server, "after");
     check(&server, &["before", "after"]);
     server.stop();
@@ -256,7 +276,7 @@ fn a_supplied_key_is_rotated_without_a_restart() {
     let server = site.start();
     check(&server, &["before", "after"]);
     supply(&site, &[2, 3]);
-    assert!(must_run(&mut rotate(&server)).contains("key 3 is active"));
+    assert!(must_run(&mut rotate_with_copy(&server, &[1, 2, 3])).contains("key 3 is active"));
     server.stop();
     let to = site.home().join("export");
     let mut export = offline(&["export", "--master-key-file"]);
@@ -273,6 +293,29 @@ fn a_supplied_key_is_rotated_without_a_restart() {
 }
 
 #[test]
+fn a_key_outside_the_data_disks_needs_a_proven_copy_once_there_are_backups() {
+    fn start<'s>(site: &'s mut Site, bytes: &[u8]) -> Server<'s> {
+        let keys: String = bytes.iter().copied().map(line).collect();
+        site.set_variables(&[&format!("CAIRN_MASTER_KEY={keys}")]);
+        site.start()
+    }
+    let mut site = Site::new(1);
+    let target = site.home().join("backup");
+    let server = start(&mut site, &[1]);
+    begin(&server);
+    server.stop();
+    let server = start(&mut site, &[1, 2]);
+    server.wait_for_writes();
+    must_run(&mut rotate(&server));
+    must_run(backup(&server, "create").arg(target));
+    server.stop();
+    let server = start(&mut site, &[1, 2, 3]);
+    server.wait_for_writes();
+    assert!(must_fail(&mut rotate(&server)).contains("--key-copy COPY"));
+    must_run(&mut rotate_with_copy(&server, &[1, 2, 3]));
+}
+
+#[test]
 fn the_key_file_restores_every_backup_and_the_old_key_reads_no_new_backup() {
     let site = Site::new(1);
     let server = site.start();
@@ -283,6 +326,12 @@ fn the_key_file_restores_every_backup_and_the_old_key_reads_no_new_backup() {
     // The proof for the rotation also counts for backups.
     must_run(backup(&server, "create").arg(&saved.target));
     must_run(backup(&server, "create").arg(site.home().join("second")));
+    let newest = generated_keys(&site).lines().last().unwrap().to_owned();
+    let partial = site.home().join("partial");
+    std::fs::write(&partial, &newest).unwrap();
+    let mut create = backup(&server, "create");
+    let refused = must_fail(create.arg(&saved.target).arg("--key-copy").arg(&partial));
+    assert!(refused.contains("lacks an earlier master key"), "{refused}");
     server.stop();
 
     let verify = || {
@@ -291,11 +340,24 @@ fn the_key_file_restores_every_backup_and_the_old_key_reads_no_new_backup() {
         command
     };
     assert!(must_fail(&mut verify()).contains("another master key"));
+    std::fs::write(&saved.key, newest).unwrap();
+    let empty = saved.new_site(1);
+    let refused = must_fail(saved.restore(&empty).args(["--backup", "1"]));
+    assert!(refused.contains("needs an earlier master key"), "{refused}");
+    let written = std::fs::read_dir(&empty.directories[0]).map_or(0, Iterator::count);
+    assert_eq!(written, 0);
     std::fs::write(&saved.key, generated_keys(&site)).unwrap();
     must_run(&mut verify());
     for (number, eras) in [("1", &["before"][..]), ("2", &["before", "after"])] {
         let restored = saved.new_site(1);
-        must_run(saved.restore(&restored).args(["--backup", number]));
+        let output = saved
+            .restore(&restored)
+            .args(["--backup", number])
+            .output()
+            .unwrap();
+        let said = format!("{output:?}");
+        assert!(output.status.success(), "{said}");
+        assert_eq!(said.contains("active again"), number == "1", "{said}");
         check(&restored.start(), eras);
     }
 
@@ -458,7 +520,7 @@ fn every_voter_of_a_cluster_needs_the_same_supplied_key_first() {
     supply(&sites[2], &[1, 3]);
     assert!(must_fail(&mut rotate(&servers[0])).contains("another new key"));
     supply(&sites[2], &[1, 2]);
-    must_run(&mut rotate(&servers[1]));
+    must_run(&mut rotate_with_copy(&servers[1], &[1, 2]));
     write(&servers[2], "after");
     drop(servers);
     for server in &start_all(&sites) {

@@ -18,6 +18,22 @@ use super::replication::{ReplicationArgs, TargetCommand};
 use super::usage::{AbortUploadsArgs, AccountQuotaArgs, BucketQuotaArgs, LeaseCommand};
 use super::{ConnectArgs, FormatArgs, SizeArgs, WaitArgs, parse, setting};
 
+/// What an operator must know after a rotation of the master key.
+pub(crate) const AFTER_ROTATION: &str = "\
+Session tokens, console sessions and join tokens from before the rotation have ended.
+Keep all lines of the key file: earlier backups need the earlier keys.
+
+Together with a disk or a backup, the old key still reveals:
+  - earlier backups, earlier encrypted objects and uploads, and copies of those objects
+  - every secret key that was stored before the rotation
+It can also sign for existing receipt logs, and as the existing witness.
+
+If the old key has leaked, replace these next:
+  1. the root keys (`cairn root-keys`), and then all other access keys
+  2. the keys for other stores, in backup targets, replication targets and imports
+  3. receipt logs (`cairn admin receipts disable`, then `enable`) and the witness key (`cairn admin witness enable`)
+  4. any node whose disk was copied too (`cairn admin node remove`)";
+
 #[derive(Debug, Parser)]
 pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
     #[command(flatten)]
@@ -40,12 +56,13 @@ pub(crate) enum AdminCommand {
     #[command(subcommand)]
     KmsKey(KmsKeysCommand),
     /// Replace the master key while the store serves. Every voter must have the new key as another line of its key file
+    #[command(after_help = format!("After a rotation:\n{AFTER_ROTATION}"))]
     RotateMasterKey {
         /// Only check that every voter has the new key. A store that keeps its own key generates the new key first
         #[arg(long, conflicts_with = "key_copy")]
         prepare: bool,
-        /// Prove that the key file has a copy with the new key outside the store's disks, which a generated key needs. `-`
-        /// reads the copy from standard input. The key is not sent
+        /// Prove that a copy outside the store's disks has the new key and all earlier keys. `-` reads the copy from
+        /// standard input. The key is not sent
         #[arg(long, value_name = "FILE")]
         key_copy: Option<PathBuf>,
     },

@@ -23,7 +23,8 @@ pub struct NewBackup {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub take_over: bool,
     /// Shows that the master key has a copy outside the store's disks: HMAC-SHA-256 of the text `cairn key copy proof 1`
-    /// under the 32 bytes of the key, in hexadecimal. The first use of a target may need it, once for each store.
+    /// under the 32 bytes of the key, in hexadecimal. After a rotation, the values for all keys are joined without a separator.
+    /// The first use of a target may need it, once for each store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_proof: Option<String>,
 }
@@ -95,7 +96,8 @@ pub struct NewBackupSchedule {
     #[schema(schema_with = crate::typed::size_schema)]
     pub rate: Option<u64>,
     /// Shows that the master key has a copy outside the store's disks: HMAC-SHA-256 of the text `cairn key copy proof 1`
-    /// under the 32 bytes of the key, in hexadecimal. The first use of a target may need it, once for each store.
+    /// under the 32 bytes of the key, in hexadecimal. After a rotation, the values for all keys are joined without a separator.
+    /// The first use of a target may need it, once for each store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_proof: Option<String>,
 }

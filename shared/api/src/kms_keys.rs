@@ -109,7 +109,8 @@ pub struct KmsKeys {
 pub struct MasterKeyChange {
     /// What happens.
     pub step: RotationStep,
-    /// Only for `rotate`: the proof that the new key has a copy, as for backups. It is required if the key is in a data directory.
+    /// Only for `rotate`: the proofs of a copy, as for backups, for the new key and all earlier keys, joined without a separator.
+    /// They are required if the key is on a data disk, or the store has a backup target.
     #[serde(default)]
     pub key_proof: Option<String>,
 }

@@ -7,6 +7,7 @@ use cairn_api::backups::UncopiedKey;
 use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_objects::S3Error;
+use cairn_service::crypto::{CopyGap, gap_in_copy};
 use cairn_wire::metadata::answer::Answer;
 use cairn_wire::metadata::query::Query;
 use cairn_wire::metadata::{GetMasterKey, MasterKeyAnswer, MasterKeyPlace};
@@ -52,11 +53,15 @@ impl Backups {
             return Ok(KeyProof::Absent);
         };
         let key = self.service.identities.read_master_key().await?;
-        if hex::decode(proof).is_ok_and(|proof| key.is_copy_proven(&proof)) {
-            return Ok(KeyProof::Valid);
-        }
-        let why =
-            "the copy does not contain the master key of this store, so it cannot restore a backup";
+        let why = match gap_in_copy(&key, proof) {
+            None => return Ok(KeyProof::Valid),
+            Some(CopyGap::ActiveKey) => {
+                "the copy does not contain the master key of this store, so it cannot restore a backup"
+            }
+            Some(CopyGap::EarlierKey) => {
+                "the copy lacks an earlier master key, so it cannot restore earlier backups. Copy the key file with all its lines"
+            }
+        };
         Err(BackupError::Invalid(why.to_owned()))
     }
 

@@ -140,6 +140,15 @@ impl Backups {
         Ok(status)
     }
 
+    /// Returns the number of targets that are not forgotten.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn target_count(&self) -> Result<usize, S3Error> {
+        Ok(self.known_targets().await?.len())
+    }
+
     /// Returns the targets that are not forgotten.
     pub(crate) async fn known_targets(&self) -> Result<Vec<Target>, S3Error> {
         let all = target::all(&self.service).await?.into_iter();

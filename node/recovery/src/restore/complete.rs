@@ -116,6 +116,7 @@ async fn check_and_restore(
     let info = source.backup.info().clone();
     let former = source.cluster_row().await?;
     source.check_clock(settings.clock)?;
+    source.check_master_key().await?;
     let identity = Identity {
         cluster: former
             .cluster

@@ -65,6 +65,7 @@ pub async fn restore(
     let source = Source::open(connection, id, Disks::Own, world.clock.as_ref(), output).await?;
     source.check_clock(settings.clock)?;
     let cluster = source.cluster_row().await?;
+    source.check_master_key().await?;
     let mut disks = identity::with_siblings(dir);
     disks.retain(|dir| VolumeIdentity::read(&dir.join(SHARDS)).is_some());
     let own = own_identity(dir, &cluster.cluster)?.filter(|_| is_member(dir) || !disks.is_empty());

@@ -72,17 +72,18 @@ pub(super) async fn rotate_master_key(
     call: Call<routes::RotateMasterKey>,
 ) -> ApiResult<MasterKeyRotation> {
     let MasterKeyChange { step, key_proof } = call.document("a step of a rotation")?;
+    let targets = call.backups.target_count().await?;
     match (step, key_proof.as_deref()) {
         (RotationStep::Prepare, Some(_)) => {
             Err(ApiError::invalid("only the step rotate has key_proof"))
         }
         (RotationStep::Prepare, None) => {
             trail::target("master-key-change", "prepare");
-            Ok(call.service.prepare_master_key().await?)
+            Ok(call.service.prepare_master_key(targets).await?)
         }
         (RotationStep::Rotate, proof) => {
             trail::target("master-key-change", "rotate");
-            Ok(call.service.rotate_master_key(proof).await?)
+            Ok(call.service.rotate_master_key(proof, targets).await?)
         }
     }
 }

@@ -10,7 +10,7 @@ use cairn_api::kms_keys::{KmsKeyStatus, MasterKeyRotation};
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_identity::tuning::CACHED_FOR;
-use cairn_keys::MasterKey;
+use cairn_keys::{MASTER_KEYS_MAX, MasterKey};
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::limits::ENCRYPTION_KEY_VERSIONS_MAX;
 use cairn_objects::{Code, S3Error};
@@ -27,14 +27,56 @@ fn refused(why: impl std::fmt::Display) -> KeyError {
     KeyError::Invalid(format!("the master key was not rotated: {why}"))
 }
 
+/// What a copy of the key file lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyGap {
+    /// The key that encrypts new backups.
+    ActiveKey,
+    /// A predecessor, without which a store from an earlier backup cannot start.
+    EarlierKey,
+}
+
+/// Checks the proof of a copy, which is the proofs of all keys in that copy, in hexadecimal.
+#[must_use]
+pub fn gap_in_copy(ring: &MasterKey, proof: &str) -> Option<CopyGap> {
+    let proofs = hex::decode(proof).unwrap_or_default();
+    let length = ring.proof_of_copy().len();
+    let is_proven = |key: MasterKey| {
+        let mut proofs = proofs.chunks(length).take(MASTER_KEYS_MAX);
+        proofs.any(|proof| key.is_copy_proven(proof))
+    };
+    if is_proven(ring.active()) {
+        (!ring.predecessors().all(is_proven)).then_some(CopyGap::EarlierKey)
+    } else {
+        Some(CopyGap::ActiveKey)
+    }
+}
+
+/// The operator may be repeating a rotation that took effect, but whose response was lost.
+fn obstructed(obstacle: &str, active_key: usize) -> KeyError {
+    let text = format!(
+        "this request did not rotate the master key: {obstacle}. Key {active_key} is active"
+    );
+    if active_key == 1 {
+        return KeyError::Invalid(text);
+    }
+    KeyError::Invalid(format!(
+        "{text}. If an earlier attempt was interrupted, that attempt may have activated key {active_key}, and the rotation is then complete. `cairn admin rotate-master-key --help` lists what to replace next"
+    ))
+}
+
 impl Service {
     /// Makes sure that every voter has a new master key. A store that keeps its own key generates the new key.
     ///
     /// # Errors
     /// `Invalid` with the reason why the key cannot be rotated.
     #[boxed]
-    pub async fn prepare_master_key(&self) -> Result<MasterKeyRotation, KeyError> {
-        Ok(self.confirm_new_key(MasterKeyRead::Prepared).await?.1)
+    pub async fn prepare_master_key(
+        &self,
+        backup_targets: usize,
+    ) -> Result<MasterKeyRotation, KeyError> {
+        let confirmed = self.confirm_new_key(MasterKeyRead::Prepared, backup_targets);
+        Ok(confirmed.await?.1)
     }
 
     /// Makes the new master key active. `proof` is the proof of its copy, in hexadecimal.
@@ -45,22 +87,30 @@ impl Service {
     pub async fn rotate_master_key(
         &self,
         proof: Option<&str>,
+        backup_targets: usize,
     ) -> Result<MasterKeyRotation, KeyError> {
-        let (old, mut report) = self.confirm_new_key(MasterKeyRead::Confirmed).await?;
+        let (old, mut report) = self
+            .confirm_new_key(MasterKeyRead::Confirmed, backup_targets)
+            .await?;
         let new = old.rotated().ok_or(S3Error::new(Code::InternalError))?;
         let file = report.file.as_deref().unwrap_or("the key file");
-        match proof.map(|proof| hex::decode(proof).unwrap_or_default()) {
-            Some(proof) if !new.is_copy_proven(&proof) => {
+        match proof.map(|proof| gap_in_copy(&new, proof)) {
+            Some(Some(CopyGap::EarlierKey)) => {
                 return Err(refused(format_args!(
-                    "the last key in the copy is not the new key. Copy {file} again"
+                    "the copy lacks an earlier master key, so it cannot restore earlier backups. Copy {file} with all its lines"
+                )));
+            }
+            Some(Some(CopyGap::ActiveKey)) => {
+                return Err(refused(format_args!(
+                    "the copy does not contain the new key. Copy {file} again"
                 )));
             }
             None if report.needs_copy => {
                 return Err(refused(format_args!(
-                    "the new key would be lost with the data disks. Copy {file} to another disk or machine, and run `cairn admin rotate-master-key --key-copy COPY`"
+                    "the new key has no proven copy. After the next backup, an older copy opens no backup in that target. Copy {file} to another disk or machine, and run `cairn admin rotate-master-key --key-copy COPY`"
                 )));
             }
-            Some(_) | None => {}
+            Some(None) | None => {}
         }
         let predecessors = new.seal_predecessors(self.entropy.as_ref());
         let predecessors = predecessors.map_err(|_| S3Error::new(Code::InternalError))?;
@@ -105,6 +155,7 @@ impl Service {
     async fn confirm_new_key(
         &self,
         read: MasterKeyRead,
+        backup_targets: usize,
     ) -> Result<(MasterKey, MasterKeyRotation), KeyError> {
         let (views, metadata) = (&self.path.views, &self.path.metadata);
         let what = "Rotations of the master key";
@@ -131,14 +182,12 @@ impl Service {
         let key = key.ok_or(S3Error::new(Code::InternalError))?;
         let active_key = key.position() + 1;
         if !answer.obstacle.is_empty() {
-            return Err(refused(format_args!(
-                "{}. Key {active_key} is active",
-                answer.obstacle
-            )));
+            return Err(obstructed(&answer.obstacle, active_key));
         }
         let report = MasterKeyRotation {
             active_key,
-            needs_copy: answer.place() == MasterKeyPlace::DataDirectory,
+            // The next backup locks the old key out of its whole target, so every older copy becomes useless.
+            needs_copy: answer.place() != MasterKeyPlace::Elsewhere || backup_targets > 0,
             file: Some(answer.file).filter(|file| !file.is_empty()),
             renewed_kms_keys: 0,
         };
