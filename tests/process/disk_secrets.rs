@@ -11,7 +11,7 @@ use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tests::secrets::files_with_bytes;
 use cairn_tests::server::{SECRET_KEY, Server, Site, free_port, without_settings};
-use cairn_tests::tools::{must_fail, must_run};
+use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
@@ -266,7 +266,7 @@ fn unerased(dir: &Path) -> Vec<String> {
 }
 
 /// The ID of the disk in `dir`, from the server of the data directory `asked`.
-fn disk_id(asked: &Path, dir: &Path) -> String {
+pub(crate) fn disk_id(asked: &Path, dir: &Path) -> String {
     let cluster = must_run(&mut on_dir(&["admin", "cluster", "--json", "--dir"], asked));
     let cluster: Value = serde_json::from_str(&cluster).unwrap();
     let mut disks = cluster["disks"].as_array().unwrap().iter();
@@ -288,7 +288,7 @@ fn a_removed_disk_keeps_neither_metadata_nor_keys() {
     assert_eq!(unerased(&removed).len(), 5);
     let id = disk_id(&removed, &removed);
     let disk = |words: &[&str]| {
-        must_run(
+        must_run_and_say(
             on_dir(&["admin", "--dir"], &removed)
                 .arg("disk")
                 .args(words),
@@ -300,7 +300,7 @@ fn a_removed_disk_keeps_neither_metadata_nor_keys() {
     let server = site.start();
     server.wait_for_writes();
     disk(&["leave", &id, "--wait"]);
-    disk(&["remove", &id]);
+    assert!(disk(&["remove", &id]).contains("Wipe the disk"));
     assert_eq!(unerased(&removed), [""; 0]);
     for dir in &site.directories[1..] {
         assert_eq!(unerased(dir).len(), 5, "{}", dir.display());

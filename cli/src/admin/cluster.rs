@@ -107,6 +107,9 @@ pub(super) fn disk(client: &Client, command: &DiskCommand) -> Result<(), Fatal> 
         DiskCommand::Stay { .. } => client.request_text(routes::KeepDisk::new(id))?,
         DiskCommand::Remove { .. } => {
             print(&client.request_text(routes::RemoveDisk::new(id))?)?;
+            console::notice(
+                "The disk keeps readable contents of objects in its shards. Wipe the disk before you reuse it or give it away.",
+            );
             return await_erasure(client, id);
         }
     };

@@ -24,6 +24,7 @@ use super::inventory::{self, ComparedRange};
 use super::leader_task::{LeaderTask, StepError};
 use super::orphans::{self, Suspects};
 use super::pace::AvoidedDisks;
+use super::purge_search::PurgeSearch;
 use crate::replica::Replica;
 
 /// The shortest time between two searches, and from a start or the end of a freeze to the first one.
@@ -50,6 +51,8 @@ pub struct FindOrphans {
     /// The newest session when the last search of this leadership ended.
     searched: Option<u64>,
     due: Duration,
+    /// The request of a purge that the running search will answer.
+    purge: Option<PurgeSearch>,
 }
 
 impl LeaderTask for FindOrphans {
@@ -61,6 +64,7 @@ impl LeaderTask for FindOrphans {
     fn start_over(&mut self) {
         self.ledger.forget();
         self.searched = None;
+        self.purge = None;
     }
 
     fn obstacle(&self) -> Option<String> {
@@ -77,8 +81,13 @@ impl LeaderTask for FindOrphans {
             return Ok(Self::POLL);
         };
         self.ledger.load(row.generation).await?;
-        if !self.ledger.positions.is_empty() || buggify("orphans-early") || self.is_due().await? {
+        self.restart_for_purge().await?;
+        let is_running = !self.ledger.positions.is_empty() || self.purge.is_some();
+        if is_running || buggify("orphans-early") || self.is_due().await? {
             self.search().await?;
+        }
+        if let Some(purge) = self.purge.take_if(|_| self.ledger.positions.is_empty()) {
+            purge.answer(self.metadata.as_ref()).await?;
         }
         if self.repeats_search().await? {
             self.ledger.show();
@@ -111,7 +120,21 @@ impl FindOrphans {
             surplus: 0,
             gate: 0,
             searched: None,
+            purge: None,
         }
+    }
+
+    /// Begins a search of all disks for a new request of a purge. A running search may have passed what the purge is looking for.
+    async fn restart_for_purge(&mut self) -> Result<(), StepError> {
+        if let Some(request) = PurgeSearch::due(self.metadata.as_ref()).await?
+            && (self.purge.as_ref()).is_none_or(|running| running.revision != request.revision)
+        {
+            self.purge = Some(request);
+            self.ledger.positions.clear();
+            self.silent = AvoidedDisks::default();
+            self.surplus = 0;
+        }
+        Ok(())
     }
 
     /// Whether a search runs although no session has begun since the last one.
@@ -147,6 +170,12 @@ impl FindOrphans {
             .unwrap_or_default();
         let from = check_ledger::next_of(&position).unwrap_or(inventory::FIRST);
         let WalkStep { range, failed } = self.walk.step(from, None, &disks).await?;
+        if let Some(purge) = &mut self.purge {
+            // Deletes skip a disk that counts as unreachable, even if it has just responded.
+            purge.is_complete &= self.metadata.staying_disks()?.iter().all(|disk| {
+                disks.contains(disk) && !failed.contains_key(disk) && self.disks.is_reachable(*disk)
+            });
+        }
         for (disk, error) in failed {
             tracing::debug!(%disk, %error, "the search for orphans goes on without this disk");
             self.silent.avoid_after(disk, clock.monotonic(), &error);

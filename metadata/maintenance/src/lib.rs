@@ -80,6 +80,7 @@ mod passes;
 pub mod placement;
 mod pool_upkeep;
 mod protection;
+mod purge_search;
 mod rebuilder;
 pub mod recheck_disks;
 pub mod recoding_room;

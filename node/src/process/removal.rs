@@ -54,7 +54,7 @@ impl Eraser {
                 let erased = spawn_blocking(erase).await;
                 match erased.unwrap_or_else(|error| Err(Fatal::new("erasure", error))) {
                     Ok(()) => {
-                        tracing::info!(dir = %dir.display(), "the metadata and the keys on this removed disk are erased");
+                        tracing::info!(dir = %dir.display(), "the metadata and the keys on this removed disk are erased. Its shards stay readable until you wipe the disk");
                         unerased.retain(|(other, _)| *other != dir);
                     }
                     Err(error) => {
@@ -83,7 +83,7 @@ impl Eraser {
     pub(super) fn erase_node(&self) -> Result<(), Fatal> {
         erasure::erase_node(&self.keeper.own_dirs(), self.key_file.as_deref())?;
         tracing::warn!(
-            "this node was removed from the cluster. Its metadata and keys are erased, and the process ends"
+            "this node was removed from the cluster. Its metadata and keys are erased, and the process ends. Its shards stay readable until you wipe its disks"
         );
         Ok(())
     }

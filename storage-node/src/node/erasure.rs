@@ -28,7 +28,7 @@ pub enum UnerasedReason {
     /// The work continues in the background.
     #[error("the erasure is still in progress")]
     InProgress,
-    /// The disk has failed, hangs, or is read-only, missing or not open.
+    /// The disk has failed, hangs, or is read-only or not open.
     #[error("the disk cannot be written: {0}")]
     Disk(String),
     /// The number of segments that were left alone.
@@ -43,12 +43,8 @@ impl StorageNode {
     pub async fn erase_now(&self, patience: Duration) -> Vec<Unerased> {
         let deadline = self.clock.monotonic().saturating_add(patience);
         let slots = self.slots();
-        let mut unopened = self.left_out();
-        for directory in self.notes().missing {
-            if unopened.iter().all(|(other, _)| *other != directory) {
-                unopened.push((directory, "the directory is missing".to_owned()));
-            }
-        }
+        // A directory of an earlier start does not count. Only the metadata knows whether its disk was removed.
+        let unopened = self.left_out();
         let outcomes = join_all(slots.iter().map(|slot| slot.erase(deadline))).await;
         let open = slots
             .iter()

@@ -2,10 +2,11 @@
 //!
 //! ```text
 //!   wait for garbage collection ──> ask the replicas through a shared document ──> call the storage nodes, and
-//!                                                                                  wait for the replicas' reports
+//!   and a search for orphans                                                       wait for the replicas' reports
 //! ```
 
 mod holders;
+mod orphans;
 
 use std::collections::BTreeMap;
 
@@ -21,12 +22,13 @@ use cairn_world::FaultKind;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
+use self::orphans::OrphanSearch;
 use super::call::Call;
 use crate::api_error::{ApiError, ApiResult};
 
 /// Collecting garbage creates more garbage: an upload releases a list of parts, the list releases manifests, and a manifest
-/// releases chunks. Each generation takes a round.
-const ROUNDS: u8 = 4;
+/// releases chunks. Each generation takes a round, and the last round deletes the orphans.
+const ROUNDS: u8 = 5;
 /// How long garbage collection may make no progress. The session of a gateway that has crashed ends sooner.
 const COLLECTION_PATIENCE_MS: u64 = 150_000;
 /// The leader looks for expired changes once a minute. A busy store always has some.
@@ -35,7 +37,7 @@ const TRIM_PATIENCE_MS: u64 = 70_000;
 const BEGIN_PATIENCE_MS: u64 = 30_000;
 
 /// The position of a purge.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct PurgeCursor {
     /// The rounds of garbage collection that have ended. After the last round, the replicas have been asked.
     round: u8,
@@ -45,6 +47,7 @@ struct PurgeCursor {
     oldest: String,
     /// The time of the last progress.
     since_ms: u64,
+    orphans: OrphanSearch,
 }
 
 pub(super) async fn step(call: Call<routes::Purge>) -> ApiResult<PurgeProgress> {
@@ -75,6 +78,9 @@ pub(super) async fn step(call: Call<routes::Purge>) -> ApiResult<PurgeProgress> 
             if !cursor.oldest.is_empty() {
                 progress.unfinished.push("Garbage collection has not deleted all data yet. An offline disk, a running backup or a long download delays it: see `cairn admin job list --system`.".to_owned());
             }
+            if matches!(cursor.orphans, OrphanSearch::Incomplete) {
+                progress.unfinished.push("The search for orphans has not covered all disks, so deleted shards may remain. Purge again when all disks are online and long requests have ended.".to_owned());
+            }
             return Ok(progress);
         }
     }
@@ -100,9 +106,11 @@ async fn begin(service: &Service) -> Result<PurgeCursor, S3Error> {
     sessions.retire_up_to(session);
     sessions.enter().await?;
     Ok(PurgeCursor {
+        round: 0,
         session,
+        oldest: String::new(),
         since_ms: service.clock.wall(),
-        ..PurgeCursor::default()
+        orphans: OrphanSearch::NotRequested { session },
     })
 }
 
@@ -110,6 +118,14 @@ async fn begin(service: &Service) -> Result<PurgeCursor, S3Error> {
 async fn collect(service: &Service, cursor: &mut PurgeCursor) -> Result<&'static str, S3Error> {
     let now_ms = service.clock.wall();
     while cursor.round < ROUNDS {
+        let is_last = cursor.round + 1 == ROUNDS;
+        if is_last && !cursor.orphans.has_ended() {
+            cursor.orphans = cursor.orphans.advance(service).await?;
+            if !cursor.orphans.has_ended() {
+                return Ok("the search for orphans");
+            }
+            cursor.session = collection(service, 0).await?.last_session;
+        }
         let answer = collection(service, cursor.session).await?;
         let oldest = hex::encode(&answer.oldest);
         if oldest != cursor.oldest {
@@ -123,7 +139,6 @@ async fn collect(service: &Service, cursor: &mut PurgeCursor) -> Result<&'static
             // The rest can still be erased. The cursor keeps the garbage for the final report.
             break;
         }
-        let is_last = cursor.round + 1 == ROUNDS;
         if is_last && answer.has_expired_changes && waited_ms < TRIM_PATIENCE_MS {
             return Ok("the removal of expired changes");
         }

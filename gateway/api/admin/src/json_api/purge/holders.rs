@@ -8,6 +8,9 @@ use cairn_wire::metadata as wire;
 
 use crate::space::StoreContents;
 
+/// The generation of a store that was never restored.
+const FIRST_GENERATION: u32 = 1;
+
 /// The holders that no store can rule out.
 const ALWAYS: [(&str, &str); 4] = [
     (
@@ -15,8 +18,8 @@ const ALWAYS: [(&str, &str); 4] = [
         "Each account records the names of its last 10,000 deleted buckets, users and access keys.",
     ),
     (
-        "orphans",
-        "The shards of interrupted uploads stay until the next disk walk finds them.",
+        "removed-disks",
+        "Disks and nodes that were removed from the store keep readable shards until you wipe them.",
     ),
     (
         "backups",
@@ -98,6 +101,12 @@ pub(super) async fn find(
             "sites",
             has_sites,
             "Other sites have their own copies: purge each site. Tombstones and holds stay here until all sites have confirmed the deletion.",
+        ),
+        (
+            "restores",
+            // Only the generation covers former voters, which report nothing about their old metadata.
+            cluster.cluster.generation > FIRST_GENERATION,
+            "A restore can leave old metadata and small objects in the folders `metadata-put-aside` and `metadata-from-backup` of the data directories. Delete these folders on every node when the store is healthy and you have a copy of the master key.",
         ),
         ("set-aside", !nodes.is_empty(), set_aside.as_str()),
     ];
