@@ -28,8 +28,8 @@ pub struct PurgeProgress {
 /// Something that can hold deleted data after a purge.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DeletedDataHolder {
-    /// `change-log`, `versions`, `leases`, `holds`, `receipts`, `jobs`, `sites`, `set-aside`, `deletion-records`, `orphans`,
-    /// `backups` or `free-blocks`. Later releases may add kinds.
+    /// `change-log`, `versions`, `leases`, `holds`, `receipts`, `jobs`, `sites`, `restores`, `set-aside`, `deletion-records`,
+    /// `removed-disks`, `backups` or `free-blocks`. Later releases may add kinds.
     pub kind: String,
     /// What it holds, and how to remove that.
     pub text: String,
