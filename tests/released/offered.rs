@@ -47,7 +47,9 @@ fn every_release_has_stored_data_and_the_last_has_all_lists() {
 fn every_command_option_and_variable() {
     let offered = command_line::offered();
     ReleaseList::Commands.record(|| offered.clone());
-    ReleaseList::Commands.must_be_offered(|line| offered.contains(line));
+    // A required argument may become optional.
+    let is_optional = |line: &str| offered.contains(&line.replace("<>", "[]"));
+    ReleaseList::Commands.must_be_offered(|line| offered.contains(line) || is_optional(line));
 }
 
 #[test]
