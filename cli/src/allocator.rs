@@ -6,6 +6,7 @@
 
 use std::ffi::{CStr, CString};
 use std::ptr;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tikv_jemallocator::Jemalloc;
 
@@ -30,33 +31,44 @@ static MALLOC_CONF: Option<&u8> = OPTIONS.to_bytes_with_nul().first();
 /// The value of `narenas` in [`OPTIONS`].
 const ARENAS: usize = 4;
 
+/// Whether the budget has no room for free memory in the allocator.
+static IS_FRUGAL: AtomicBool = AtomicBool::new(false);
+
 /// Returns free pages to the kernel at once if the budget has no room for them. Every reuse then costs a page fault.
 /// `chosen` is `--memory`.
 pub(crate) fn fit_into_budget(chosen: Option<u64>) {
     if cairn_dirs::budget::has_room_for_free_pages(chosen) {
         return;
     }
+    IS_FRUGAL.store(true, Ordering::Relaxed);
     // An arena is created when a thread first needs it. Until then it refuses the setting, and later it takes this default.
-    disable_decay("arenas");
+    set_option("arenas.dirty_decay_ms", 0_isize);
     for arena in 0..ARENAS {
-        disable_decay(&format!("arena.{arena}"));
+        set_option(&format!("arena.{arena}.dirty_decay_ms"), 0_isize);
+    }
+}
+
+/// Prepares a thread of the runtime. These threads never end, so an idle thread would keep its cache of free blocks for ever.
+pub(crate) fn prepare_thread() {
+    if IS_FRUGAL.load(Ordering::Relaxed) {
+        set_option("thread.tcache.enabled", false);
     }
 }
 
 #[allow(unsafe_code, reason = "jemalloc changes options through a C function")]
-fn disable_decay(scope: &str) {
-    let Ok(name) = CString::new(format!("{scope}.dirty_decay_ms")) else {
+fn set_option<T: Copy>(name: &str, mut value: T) {
+    let Ok(name) = CString::new(name) else {
         return;
     };
-    let mut millis: isize = 0;
-    // SAFETY: the name ends with a zero, the option is an `ssize_t`, and its old value is not requested.
+    // SAFETY: the name ends with a zero, the options above are plain values whose size jemalloc checks, and the old value is
+    // not requested.
     unsafe {
         tikv_jemalloc_sys::mallctl(
             name.as_ptr(),
             ptr::null_mut(),
             ptr::null_mut(),
-            (&raw mut millis).cast(),
-            size_of_val(&millis),
+            (&raw mut value).cast(),
+            size_of::<T>(),
         );
     }
 }

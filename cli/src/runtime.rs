@@ -29,6 +29,7 @@ fn build(processors: Option<usize>) -> std::io::Result<Runtime> {
         // The metadata is read on the workers, so a disk that hangs would silence a process with only one worker.
         builder.worker_threads(processors.max(2));
     }
+    builder.on_thread_start(crate::allocator::prepare_thread);
     cairn_world::real::runtime::build(builder.enable_all().thread_name("cairn"))
 }
 
