@@ -228,11 +228,13 @@ class Scenario:
 
     def watch_memory(self):
         """Leaves out the pages of the program file, of which a debug build has many."""
+        file_kib = 0
         while True:
             status = Path(f"/proc/{self.options.pid}/status").read_text()
             kib = {name: int(value) for name, value in re.findall(r"(\w+):\s*(\d+) kB", status)}
-            # The high-water mark includes the peaks between two samples.
-            self.peak_mib = max(self.peak_mib, kib["RssAnon"] >> 10, (kib["VmHWM"] - kib["RssFile"]) >> 10)
+            # The high-water mark includes the peaks between two samples, and file pages that the kernel has since dropped.
+            file_kib = max(file_kib, kib["RssFile"])
+            self.peak_mib = max(self.peak_mib, kib["RssAnon"] >> 10, (kib["VmHWM"] - file_kib) >> 10)
             time.sleep(0.02)
 
     def attempt(self, name, request, client):
