@@ -127,6 +127,8 @@ pub enum DifferenceKind {
     Unreadable,
     /// It has the version, but the source cannot read its own data.
     SourceUnreadable,
+    /// The replica does not have the user metadata of the version.
+    OtherMetadata,
 }
 
 impl DifferenceKind {
@@ -138,6 +140,7 @@ impl DifferenceKind {
             Self::NotCurrent => "not_current",
             Self::Unreadable => "unreadable",
             Self::SourceUnreadable => "source_unreadable",
+            Self::OtherMetadata => "other_metadata",
         }
     }
 }

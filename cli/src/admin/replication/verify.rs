@@ -43,6 +43,8 @@ struct Totals {
     not_selected: u64,
     /// The differences that no repair of the destination removes.
     unreadable: u64,
+    /// The replicas that a repair replaces only after they have been deleted.
+    other_metadata: u64,
     destination_damage_unknown: bool,
 }
 
@@ -61,6 +63,9 @@ impl Totals {
             )
         });
         self.unreadable += unreadable.count() as u64;
+        let has_other_metadata =
+            |one: &&ReplicaDifference| one.kind == DifferenceKind::OtherMetadata;
+        self.other_metadata += page.differences.iter().filter(has_other_metadata).count() as u64;
         self.destination_damage_unknown |= page.destination_damage_unknown != Some(false);
     }
 
@@ -72,7 +77,7 @@ impl Totals {
             "Only damage that either store has already noticed is found"
         };
         format!(
-            "Metadata was compared, and contents were not read. {damage}. `cairn admin job submit verify s3://{bucket} \
+            "Versions and user metadata were compared; contents, tags and locks were not read. {damage}. `cairn admin job submit verify s3://{bucket} \
              --versions all --wait` reads the source."
         )
     }
@@ -119,7 +124,7 @@ pub(super) fn run(client: &Client, args: &VerifyReplicationArgs) -> Result<(), F
         return leave(client, bucket, "The repair has begun.");
     }
     console::columns(&["destination", "key", "version", "difference", "message"]);
-    let (mut different, mut unreadable) = (0, 0);
+    let (mut different, mut needing_steps) = (0, 0);
     for destination in destinations {
         let arn = destination.arn;
         if args.repair {
@@ -142,13 +147,13 @@ pub(super) fn run(client: &Client, args: &VerifyReplicationArgs) -> Result<(), F
         console::notice(format_args!("{arn}: {}", totals.describe()));
         console::notice(format_args!("{}", totals.scope(bucket)));
         different += totals.different;
-        unreadable += totals.unreadable;
+        needing_steps += totals.unreadable + totals.other_metadata;
     }
     if different == 0 {
         return Ok(());
     }
-    let advice = if unreadable != 0 {
-        "The lines of unreadable versions say how to heal them"
+    let advice = if needing_steps != 0 {
+        "The lines above say how to heal unreadable or changed replicas"
     } else if args.repair {
         "They cannot be sent, or would hide something in the destination"
     } else {

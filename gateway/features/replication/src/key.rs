@@ -42,7 +42,7 @@ use crate::progress::ExistingVersions;
 use crate::remote::RemoteBucket;
 use crate::{rows, tuning};
 
-pub(crate) use self::adopt::is_copy;
+pub(crate) use self::adopt::{is_copy, shows_all, user_metadata};
 pub(crate) use self::upload::rule_headers;
 
 /// What is to be done for a key.

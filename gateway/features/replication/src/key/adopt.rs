@@ -11,7 +11,7 @@ use cairn_s3::object_headers::prepare_metadata_for_upload;
 use cairn_service::attributes;
 use cairn_service::replication;
 use cairn_wire::metadata::{Encryption, EncryptionMode, Object, ReplicaDetails};
-use http::HeaderName;
+use http::HeaderMap;
 
 use super::matching::{self, VersionOutline};
 use super::source::SourceVersion;
@@ -50,22 +50,36 @@ pub(super) fn listed(version: &StoredVersion) -> VersionOutline<'_> {
     }
 }
 
+/// Returns the headers with which an upload gives a replica the user metadata of its source.
+pub(crate) fn user_metadata(source: &Object) -> HeaderMap {
+    let stored = source.attributes.as_ref().map(attributes::to_headers);
+    let all = writes::object_headers(&stored.unwrap_or_default());
+    let mut metadata: HeaderMap = all
+        .iter()
+        .filter(|(name, _)| name.as_str().starts_with("x-amz-meta-"))
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect();
+    prepare_metadata_for_upload(&mut metadata);
+    metadata
+}
+
+/// Returns whether an object shows all of these headers. Further headers do not matter, because tools add their own.
+pub(crate) fn shows_all(there: &Answer, sent: &HeaderMap) -> bool {
+    sent.iter().all(|(name, sent)| {
+        let shown = there.headers.get(name);
+        shown.is_some_and(|shown| writes::is_same_metadata(sent, shown))
+    })
+}
+
 /// Returns whether an object has the bytes and the metadata of a source, or `None` if neither an ETag nor a checksum tells
 /// about the bytes.
 pub(super) fn is_same(source: &Object, there: &Answer) -> Option<bool> {
     let row = source.attributes.as_ref()?;
-    let stored = attributes::to_headers(row);
-    let is_kept = |name: &str| {
-        name.starts_with("x-amz-meta-") || name == "content-type" && stored.content_type.is_some()
-    };
-    let mut headers = writes::object_headers(&stored);
-    prepare_metadata_for_upload(&mut headers);
-    let mut kept = headers.iter().filter(|(name, _)| is_kept(name.as_str()));
-    let is_shown = |(name, sent)| {
-        let shown = there.headers.get::<&HeaderName>(name);
-        shown.is_some_and(|shown| writes::is_same_metadata(sent, shown))
-    };
-    if !kept.all(is_shown) {
+    let mut kept = user_metadata(source);
+    if let Some(content_type) = attributes::to_headers(row).content_type {
+        remote::set(&mut kept, "content-type", &content_type);
+    }
+    if !shows_all(there, &kept) {
         return Some(false);
     }
     if remote::etag(there) == row.etag {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use cairn_boxed::boxed;
 use cairn_digest::Md5;
 use cairn_identity::User;
-use cairn_objects::Timestamp;
+use cairn_objects::{Timestamp, encoded_words};
 use cairn_remote::s3::{Answer, Call, Payload};
 use cairn_world::lock;
 
@@ -14,6 +14,7 @@ use crate::remote::set;
 
 /// The text that stands for a delete marker.
 pub(super) const MARKER: &str = "-";
+const NOTE: &str = "x-amz-meta-note";
 /// The clock of this store is years ahead of that of the source.
 const NOW_MS: u64 = 1_900_000_000_000;
 
@@ -22,6 +23,8 @@ pub(super) struct FakeVersion {
     pub(super) key: String,
     pub(super) id: String,
     pub(super) text: String,
+    /// The header `x-amz-meta-note`.
+    pub(super) note: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -87,11 +90,14 @@ impl FakeVersion {
         set(&mut described.headers, "x-amz-version-id", &self.id);
         set(&mut described.headers, "etag", &self.etag());
         set(&mut described.headers, "content-type", "text/plain");
+        if let Some(note) = &self.note {
+            set(&mut described.headers, NOTE, note);
+        }
         described
     }
 
     fn to_xml(&self) -> String {
-        let Self { key, id, text } = self;
+        let Self { key, id, text, .. } = self;
         let name = if text == MARKER {
             "DeleteMarker"
         } else {
@@ -120,6 +126,7 @@ impl FakeBucket {
             key: key.to_owned(),
             id,
             text: text.to_owned(),
+            note: None,
         };
         self.versions.push(version.clone());
         version.describe()
@@ -181,7 +188,11 @@ impl FakeBucket {
         if has_condition && expected != etag.as_deref() {
             return answer(412, "<Code>PreconditionFailed</Code>");
         }
-        self.write(key, text)
+        let written = self.write(key, text);
+        // Like AWS, the store decodes encoded-words.
+        let note = call.headers.get(NOTE).map(|note| note.to_str().unwrap());
+        self.versions.last_mut().unwrap().note = note.map(encoded_words::for_response);
+        written
     }
 
     fn list(&self, call: &Call) -> Answer {

@@ -10,6 +10,7 @@ use cairn_objects::{ObjectKey, S3Error};
 use cairn_policy::Unknown;
 use cairn_service::Service;
 use cairn_service::access::BucketPermit;
+use cairn_service::objects::plain;
 use cairn_service_testing::TestGateway;
 use cairn_telemetry::Registry;
 use cairn_wire::metadata::TrimChanges;
@@ -128,6 +129,16 @@ impl Fixture {
                 self.gateway.put("from", key, text.to_owned()).await;
             }
         }
+    }
+
+    /// Writes a version of `k` with the user metadata `note`.
+    pub(super) async fn write_with_note(&self, note: &str) {
+        let key = ObjectKey::parse("k".to_owned()).unwrap();
+        let mut put = plain(&key, "text/plain");
+        put.headers.metadata = vec![("note".to_owned(), note.to_owned())];
+        let access = self.access("from", None).await;
+        let written = self.service.put_made(&access, put, "a".into());
+        written.await.unwrap();
     }
 
     /// Writes a version as the replication of another store does.

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::destination::answer;
 use super::fixture::Fixture;
-use crate::DifferenceKind::{self, Missing, NotCurrent};
+use crate::DifferenceKind::{self, Missing, NotCurrent, OtherMetadata};
 use crate::fault::REPLICA_MISSING;
 use crate::{Ask, VerifiedPage, tuning};
 
@@ -209,4 +209,49 @@ async fn a_version_that_the_source_has_lost_is_not_equal_and_its_replica_stays()
     let found = differences(&fixture).await;
     assert_eq!(found, [DifferenceKind::SourceUnreadable]);
     assert_eq!(fixture.there().versions.len(), 1);
+}
+
+#[tokio::test]
+async fn a_replica_with_other_user_metadata_is_a_difference_until_it_is_replaced() {
+    let encoded_twice = "=?UTF-8?B?PT9VVEYtOD9CP1lRPT0/PQ==?=";
+    for (note, changed) in [
+        ("blue", Some("red")),
+        ("blue", None),
+        ("Zürich", Some("Zurich")),
+        (encoded_twice, Some("a")),
+    ] {
+        let fixture = Fixture::with_rule().await;
+        fixture.write_with_note(note).await;
+        fixture.caught_up().await;
+        assert_eq!(differences(&fixture).await, [], "{note}");
+        fixture.there().versions[0].note = changed.map(str::to_owned);
+        assert_eq!(differences(&fixture).await, [OtherMetadata], "{note}");
+        fixture.there().versions.clear();
+        repair(&fixture).await;
+        assert_eq!(differences(&fixture).await, [], "{note}");
+    }
+}
+
+#[tokio::test]
+async fn the_same_bytes_on_top_of_a_replica_hide_it_if_their_metadata_differs() {
+    let fixture = Fixture::with_rule().await;
+    fixture.write_with_note("blue").await;
+    fixture.caught_up().await;
+    fixture.there().write("k", "a");
+    assert_eq!(differences(&fixture).await, [NotCurrent]);
+    fixture.there().versions[1].note = Some("blue".to_owned());
+    assert_eq!(differences(&fixture).await, []);
+}
+
+#[tokio::test]
+async fn a_copy_by_another_tool_counts_only_with_the_user_metadata() {
+    let fixture = Fixture::new().await;
+    fixture.put_rule(json!({"Prefix": "other"})).await.unwrap();
+    fixture.write_with_note("blue").await;
+    fixture.run_for(tuning::LINGER).await;
+    fixture.put_rule(json!({"Prefix": ""})).await.unwrap();
+    fixture.there().write("k", "a");
+    assert_eq!(differences(&fixture).await, [Missing]);
+    fixture.there().versions[0].note = Some("blue".to_owned());
+    assert_eq!(differences(&fixture).await, []);
 }

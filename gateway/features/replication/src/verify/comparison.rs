@@ -14,7 +14,7 @@ use cairn_wire::metadata::ListedVersion;
 use cairn_wire::metadata::find_version::Which;
 
 use crate::fault::{CopyFault, FaultKind};
-use crate::key::rule_without_kms_key;
+use crate::key::{rule_without_kms_key, shows_all, user_metadata};
 use crate::presence::{self, KnownDamage, KnownVersions};
 use crate::remote::RemoteBucket;
 use crate::{rows, versioning};
@@ -37,7 +37,7 @@ fn different(version: &ListedVersion, kind: DifferenceKind, message: &str) -> Fi
     })
 }
 
-/// Returns whether a reader gets the same from both.
+/// Returns whether a listing shows the same contents for both.
 fn looks_alike(version: &ListedVersion, there: &StoredVersion) -> bool {
     if version.delete_marker {
         return there.is_delete_marker;
@@ -101,7 +101,7 @@ impl PageComparison<'_> {
         let row = record.replica.unwrap_or_default();
         let id = row.target_version.as_str();
         if !id.is_empty() && self.known.proves(&key, id) {
-            return self.compare_current(version, id).await;
+            return self.compare_replica(version, id).await;
         }
         let which = Which::Version(version.version.clone());
         let Some(source) = self.find(version, Some(which)).await? else {
@@ -110,7 +110,7 @@ impl PageComparison<'_> {
         let missing = |message: &str| Ok(different(version, DifferenceKind::Missing, message));
         if !id.is_empty() {
             if presence::has_replica(&self.remote, &key, id, Some(&source)).await? {
-                return self.compare_current(version, id).await;
+                return self.compare_replica(version, id).await;
             }
             return missing("The destination no longer has the replica.");
         }
@@ -161,8 +161,7 @@ impl PageComparison<'_> {
             if there.first().is_none_or(|newest| newest.is_delete_marker) {
                 return Ok(Finding::Equal);
             }
-        } else if let Some(copy) = there.iter().find(|one| looks_alike(version, one)) {
-            let id = copy.version_id.as_deref().unwrap_or_default();
+        } else if let Some(id) = self.find_copy(version, &there).await? {
             return self.compare_current(version, id).await;
         }
         let message = match without_key {
@@ -173,6 +172,53 @@ impl PageComparison<'_> {
             None => "The version was not copied.",
         };
         Ok(different(version, DifferenceKind::Missing, message))
+    }
+
+    /// Returns whether the version with this ID in the destination has the user metadata of `version`. Listings do not
+    /// show metadata, so this takes a request if there is any.
+    async fn has_metadata(&self, version: &ListedVersion, id: &str) -> Result<bool, CopyFault> {
+        let which = Which::Version(version.version.clone());
+        let source = self.find(version, Some(which)).await?;
+        let metadata = source.as_deref().map(user_metadata).unwrap_or_default();
+        if metadata.is_empty() {
+            return Ok(true);
+        }
+        let key = String::from_utf8_lossy(&version.key);
+        let described = self.remote.head(&key, Some(id)).await?;
+        Ok(described.is_some_and(|described| shows_all(&described, &metadata)))
+    }
+
+    /// Returns the ID of the first of these versions that has the contents and the user metadata of `version`.
+    async fn find_copy<'t>(
+        &self,
+        version: &ListedVersion,
+        there: &'t [StoredVersion],
+    ) -> Result<Option<&'t str>, CopyFault> {
+        for candidate in there.iter().filter(|one| looks_alike(version, one)) {
+            let id = candidate.version_id.as_deref().unwrap_or(VersionId::NULL);
+            if self.has_metadata(version, id).await? {
+                return Ok(Some(id));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Compares a version with its recorded replica, which the destination is known to have.
+    async fn compare_replica(
+        &self,
+        version: &ListedVersion,
+        id: &str,
+    ) -> Result<Finding, CopyFault> {
+        let finding = self.compare_current(version, id).await?;
+        // Damage comes first, because a replica must not be deleted while its source is unreadable.
+        if !matches!(finding, Finding::Equal) || self.has_metadata(version, id).await? {
+            return Ok(finding);
+        }
+        let message = format!(
+            "The replica {id} does not have the user metadata of the source. To replace the replica, delete that version in the \
+             destination and verify with --repair."
+        );
+        Ok(different(version, DifferenceKind::OtherMetadata, &message))
     }
 
     /// Returns what this store knows about the data of a version.
@@ -224,14 +270,14 @@ impl PageComparison<'_> {
             );
             return Ok(different(version, DifferenceKind::Unreadable, &message));
         }
-        let is_shown = |newest: &StoredVersion| {
-            newest.version_id.as_deref() == Some(id) || looks_alike(version, newest)
-        };
-        if !version.latest || self.known.of_key(&key).first().is_some_and(is_shown) {
+        let is_replica = |newest: &StoredVersion| newest.version_id.as_deref() == Some(id);
+        if !version.latest || self.known.of_key(&key).first().is_some_and(is_replica) {
             return Ok(Finding::Equal);
         }
         let newest = self.remote.versions(&key, None, 1).await?;
-        if newest.first().is_some_and(is_shown) {
+        if newest.first().is_some_and(is_replica)
+            || self.find_copy(version, &newest).await?.is_some()
+        {
             return Ok(Finding::Equal);
         }
         // A client may have written the key since it was listed.
