@@ -1,8 +1,6 @@
 //! Describes one object, for `cairn stat`.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use cairn_objects::Timestamp;
+use cairn_objects::{Timestamp, encoded_words};
 use serde::Serialize;
 
 use crate::attributes::{
@@ -53,13 +51,11 @@ pub struct ObjectStatus {
     pub headers: HeaderList,
 }
 
-/// Decodes a value that is not ASCII, which S3 sends as a word of RFC 2047.
+/// Decodes a value that is not ASCII, which S3 sends as an encoded-word. S3 has already decoded any other value.
 fn plain_text(value: &str) -> String {
-    let decoded = || {
-        let encoded = value.strip_prefix("=?UTF-8?B?")?.strip_suffix("?=")?;
-        String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
-    };
-    decoded().unwrap_or_else(|| value.to_owned())
+    encoded_words::meaning(value)
+        .filter(|_| encoded_words::decoded(value).is_none())
+        .unwrap_or_else(|| value.to_owned())
 }
 
 impl TransferRun<'_> {

@@ -60,7 +60,8 @@ pub fn mean_the_same(sent: &str, shown: &str) -> bool {
 }
 
 /// Decodes a value that contains encoded-words, if all of them are valid UTF-8.
-fn meaning(value: &str) -> Option<String> {
+#[must_use]
+pub fn meaning(value: &str) -> Option<String> {
     if !value.contains("=?") {
         return None;
     }
