@@ -157,7 +157,7 @@ pub(super) fn run(client: &Client, args: &VerifyReplicationArgs) -> Result<(), F
     } else if args.repair {
         "They cannot be sent, or would hide something in the destination"
     } else {
-        "--repair sends what is missing"
+        "The lines above give the causes. --repair sends replicas that the destination has lost"
     };
     Err(Fatal::new(
         bucket,

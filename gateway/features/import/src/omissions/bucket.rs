@@ -130,9 +130,10 @@ impl BucketOmissions<'_> {
     fn repetition(&self, kind: OmissionKind) -> String {
         let command = self.command();
         match kind {
-            OmissionKind::Difference => {
-                format!("Remove the difference, and run `{command} --compare`.")
-            }
+            OmissionKind::Difference => format!(
+                "Correct the side that is wrong, and run `{command} --compare`. An import does not replace versions that it \
+                 has copied; to copy everything again, import into a new bucket with --to."
+            ),
             _ => format!("Correct the cause in Cairn or in the source, and run `{command}`."),
         }
     }

@@ -20,8 +20,8 @@ use crate::remote;
 
 /// The reason for a version whose replica is gone.
 pub(super) const LOST: &str = "The destination no longer has the replica.";
-const WOULD_HIDE: &str =
-    "The destination no longer has the replica, and sending it again would hide a version there.";
+const WOULD_HIDE: &str = "The destination no longer has the replica, and sending it again would hide a version \
+                          there. `cairn admin replication copy-existing` sends it, followed by the key's newer versions.";
 
 /// The repair of a key.
 #[derive(Debug)]

@@ -233,6 +233,24 @@ async fn a_replica_with_other_user_metadata_is_a_difference_until_it_is_replaced
 }
 
 #[tokio::test]
+async fn the_advice_for_other_metadata_also_replaces_an_older_replica() {
+    for (newer, expected) in [("b", "b a b"), ("-", "- a -")] {
+        let fixture = Fixture::with_rule().await;
+        fixture.write_with_note("blue").await;
+        fixture.write("k", newer).await;
+        fixture.caught_up().await;
+        fixture.there().versions[0].note = None;
+        let found = page(&fixture, None).await.differences;
+        assert!(found[0].message.contains("copy-existing from"), "{found:?}");
+        fixture.there().versions.remove(0);
+        repair(&fixture).await;
+        fixture.ask(Ask::CopyExisting).await;
+        assert_eq!(fixture.there().history("k"), expected);
+        assert_eq!(differences(&fixture).await, []);
+    }
+}
+
+#[tokio::test]
 async fn the_same_bytes_on_top_of_a_replica_hide_it_if_their_metadata_differs() {
     let fixture = Fixture::with_rule().await;
     fixture.write_with_note("blue").await;

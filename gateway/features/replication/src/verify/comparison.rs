@@ -216,7 +216,9 @@ impl PageComparison<'_> {
         }
         let message = format!(
             "The replica {id} does not have the user metadata of the source. To replace the replica, delete that version in the \
-             destination and verify with --repair."
+             destination, verify with --repair, and run `cairn admin replication copy-existing {}`, which also sends the \
+             key's newer versions again.",
+            self.source.name
         );
         Ok(different(version, DifferenceKind::OtherMetadata, &message))
     }
@@ -285,7 +287,8 @@ impl PageComparison<'_> {
         if current.is_none_or(|current| current.version != version.version) {
             return Ok(Finding::Equal);
         }
-        let message = "Another version or a delete marker lies on top of the replica.";
+        let message = "Another version or a delete marker lies on top of the replica. To make both sides equal, write the \
+                       key again in the source.";
         Ok(different(version, DifferenceKind::NotCurrent, message))
     }
 
