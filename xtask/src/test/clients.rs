@@ -27,6 +27,8 @@ const ENVIRONMENTS: [(&str, &str); 3] = [
 const MORE_ENVIRONMENTS: [(&str, &str); 2] = [("obstore", "obstore.txt"), ("s5cmd", "s5cmd.txt")];
 /// The same for the server with which the long run compares Cairn.
 const MOTO: (&str, &str) = ("moto", "moto.txt");
+/// The same for [`Need::Engines`].
+const ENGINES: (&str, &str) = ("engines", "engines.txt");
 /// A server of conda-forge for `bench-peers` and [`Need::Sources`].
 const SEAWEEDFS: &[&str] = &["seaweedfs=4.18"];
 /// The optimised build for `bench-peers` and [`Need::Sources`]. That of [`Need::Garage`] is newer, but has to be compiled.
@@ -268,6 +270,9 @@ fn from_pip(bench: &Bench<'_>) -> Result<(), String> {
     }
     if bench.needs(Need::Moto) {
         environments.push(MOTO);
+    }
+    if bench.needs(Need::Engines) {
+        environments.push(ENGINES);
     }
     environments
         .into_iter()

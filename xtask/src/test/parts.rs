@@ -18,6 +18,8 @@ pub(super) enum Need {
     Terraform,
     Moto,
     Garage,
+    /// DuckDB, Polars, Zarr and the other programs that read tables and arrays.
+    Engines,
     /// Garage and SeaweedFS of conda-forge, as sources of imports, and its rclone.
     Sources,
     /// Docker, Kubernetes and a container with systemd.
@@ -36,6 +38,7 @@ impl Need {
         Self::Terraform,
         Self::Moto,
         Self::Garage,
+        Self::Engines,
         Self::Sources,
         Self::Chaos,
     ];
@@ -176,6 +179,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         repeated: &["suite/libraries::"],
+        needs: &[Need::Engines],
         ..part("libraries", &[])
     },
     Part {

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Sequence
 from concurrent.futures import Future
 from concurrent.futures import TimeoutError as FutureTimeout
-from typing import IO, Any
+from typing import IO, Any, ClassVar
 
 from ._program import find_program
 
@@ -33,9 +33,12 @@ class DevServer:
     """The URL of S3."""
     environment: dict[str, str]
     """The variables that lead SDKs and `cairn` to this server."""
+    running_addresses: ClassVar[set[str]] = set()
+    """The `host:port` of each server that this process runs."""
 
     def __init__(self, arguments: Sequence[str] = (), cwd: str | os.PathLike[str] | None = None) -> None:
         self._program = find_program()
+        self._address = ""
         named = {argument.partition("=")[0] for argument in arguments}
         defaults = [f"{option}={value}" for option, value in _DEFAULT_OPTIONS.items() if option not in named]
         variables = dict(os.environ)
@@ -62,6 +65,11 @@ class DevServer:
                 raise ServerError(f"`{shlex.join(command)}` did not start: see its standard error") from None
             raise
         self.endpoint = self.environment["AWS_ENDPOINT_URL"]
+        scheme, _, self._address = self.endpoint.partition("://")
+        self.running_addresses.add(self._address)
+        # delta-rs, Lance and other programs that build on the crate object_store refuse HTTP by default.
+        if scheme == "http":
+            self.environment["AWS_ALLOW_HTTP"] = "true"
 
     def client(self, service: str = "s3", **options: Any) -> Any:
         """Return a boto3 client of `s3`, `iam` or `sts`. The options replace those for this server."""
@@ -93,6 +101,7 @@ class DevServer:
 
     def stop(self) -> None:
         """Stop the server, which removes its temporary directory."""
+        self.running_addresses.discard(self._address)
         self._process.terminate()
         try:
             self._process.wait(_STOP_TIMEOUT)

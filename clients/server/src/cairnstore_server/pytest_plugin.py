@@ -8,10 +8,12 @@ from typing import Any
 
 import pytest
 
+from ._redirection import redirect_clients
 from ._server import DevServer
 
 # These variables of a developer's shell would lead a test to another store, or to other credentials.
 _MISLEADING = (
+    "AWS_ENDPOINT",
     "AWS_ENDPOINT_URL_IAM",
     "AWS_ENDPOINT_URL_S3",
     "AWS_ENDPOINT_URL_STS",
@@ -43,7 +45,7 @@ def cairn_server(cairn_args: list[str], pytestconfig: pytest.Config) -> Iterator
 
 @pytest.fixture
 def cairn_store(cairn_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> DevServer:
-    """The server after a reset. During the test, the AWS variables lead new clients to it."""
+    """The server after a reset. During the test, new and existing clients of boto3 and fsspec use this server."""
     cairn_server.reset()
     for name in _MISLEADING:
         monkeypatch.delenv(name, raising=False)
@@ -52,6 +54,7 @@ def cairn_store(cairn_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> Dev
     # boto3.client() keeps the credentials and the region that its default session has read first.
     with suppress(ImportError):
         monkeypatch.setattr("boto3.DEFAULT_SESSION", None)
+    redirect_clients(cairn_server, monkeypatch)
     return cairn_server
 
 
