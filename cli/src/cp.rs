@@ -117,6 +117,7 @@ fn store_options(args: &AccessArgs, line: &SignedLine, version_id: Option<String
         retry_for: Duration::from_secs(args.retry_for),
         attempts_max: line.attempts_max,
         as_of: args.as_of.clone(),
+        allows_incomplete: args.allow_incomplete,
         version_id,
     }
 }
@@ -166,6 +167,8 @@ impl Order<'_> {
             Some("one side must be a local folder. `cairn cp --recursive` copies within the store")
         } else if !reads_store && (self.version_id.is_some() || self.args.access.as_of.is_some()) {
             Some("--version-id and --as-of are for downloads and for copies within the store")
+        } else if reads_store && self.args.base.is_some() {
+            Some("--base is for uploads")
         } else if self.args.no_follow_symlinks && (reads_store || self.folder.is_none()) {
             Some("--no-follow-symlinks is for uploads of folders")
         } else if self.folder.is_none() && !self.args.filter.0.is_empty() {
@@ -208,7 +211,8 @@ impl Order<'_> {
             &output,
             store_options(&self.args.access, &line, self.version_id.clone()),
         );
-        let run = TransferRun::new(&store, wanted, self.args.dry_run);
+        let run =
+            TransferRun::new(&store, wanted, self.args.dry_run).with_base(self.args.base.clone());
         let copied = match self.from.as_slice() {
             [from] => self.copy(&run, from),
             _ => self.copy_several(&run),

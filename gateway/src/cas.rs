@@ -6,7 +6,7 @@
 //!   GET  /cas/chunks/{sha256}?blocks    returns the sums of its blocks
 //!   PUT  /cas/chunks/{sha256}?patch     builds a chunk from stored chunks and new bytes, and leases it
 //!   POST /cas/missing                   says which of these chunks must be uploaded, and leases the others
-//!   GET  /cas/objects/{bucket}/{key}    lists the chunks of an S3 object
+//!   GET  /cas/objects/{bucket}/{key}    lists the chunks of an S3 object, or finds a similar object
 //!   POST /cas/objects/{bucket}/{key}    makes an S3 object, or a part of an upload, of stored chunks
 //!   DELETE /cas/leases                  ends the leases for an object
 //!   POST /cas/token                     issues a bearer token for the requests above, for changes or for jobs
@@ -25,6 +25,7 @@ mod missing;
 mod objects;
 mod reach;
 mod route;
+mod siblings;
 mod token;
 
 use std::sync::Arc;
@@ -115,6 +116,11 @@ async fn carry_out(
         Ok(reach) => reach,
         Err(refused) => return ("refused", Err(refused)),
     };
+    let counted_for = match route {
+        // The bucket in the path counts the request.
+        Route::Object(_) => None,
+        _ => reach.count_request().await,
+    };
     let is_delta = deltas::is_asked(&caller, parameters);
     match (route, method) {
         (Route::Chunk(sha256), Method::PUT) if is_delta => {
@@ -126,7 +132,10 @@ async fn carry_out(
         (Route::Chunk(sha256), Method::PUT) => {
             ("CasPutChunk", chunk::put(&reach, sha256, body).await)
         }
-        (Route::Chunk(sha256), Method::GET) => ("CasGetChunk", chunk::get(&reach, sha256).await),
+        (Route::Chunk(sha256), Method::GET) => (
+            "CasGetChunk",
+            chunk::get(&reach, counted_for.as_ref(), sha256).await,
+        ),
         (Route::Chunk(sha256), Method::HEAD) => ("CasHeadChunk", chunk::head(&reach, sha256).await),
         (Route::Missing, Method::POST) => ("CasMissing", missing::answer(&reach, body).await),
         (Route::Object(target), Method::POST) => {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use cairn_transfer::{HeaderList, NameFilter, NameRule, ObjectName};
+use cairn_transfer::{HeaderList, NameFilter, NameRule, ObjectName, escaped};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
 use ureq::http::HeaderName;
 
@@ -124,6 +124,13 @@ pub(crate) struct TransferArgs {
     /// User metadata of the uploaded objects: NAME=VALUE,NAME=VALUE or a JSON object. Can be repeated
     #[arg(long, value_name = "PAIRS", value_parser = metadata)]
     metadata: Vec<HeaderList>,
+    /// Tag of the uploaded objects. Can be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse::pair)]
+    tag: Vec<(String, String)>,
+    /// Reuse the chunks of this object, or of the objects with the same names in this folder. By default, a new object
+    /// above 16 MiB reuses the object with its name in a sibling folder
+    #[arg(long, value_name = "S3-URL", value_parser = object_name)]
+    pub(crate) base: Option<ObjectName>,
     /// Storage class of the uploaded objects
     #[arg(long, value_name = "CLASS", value_parser = header_value)]
     storage_class: Option<String>,
@@ -178,6 +185,17 @@ impl TransferArgs {
         add("sse", "x-amz-server-side-encryption", sse.as_ref())?;
         for (name, value) in self.metadata.iter().flatten() {
             add("metadata", name, Some(value))?;
+        }
+        // The store lists tags in this order, so equal tags give an equal header.
+        let mut tags = self.tag.clone();
+        tags.sort();
+        let pairs = tags
+            .iter()
+            .map(|(key, value)| format!("{}={}", escaped(key), escaped(value)));
+        let tagging = pairs.reduce(|all, pair| format!("{all}&{pair}"));
+        add("tag", "x-amz-tagging", tagging.as_ref())?;
+        if let Some([(key, _), _]) = tags.array_windows().find(|[a, b]| a.0 == b.0) {
+            return Err(format!("--tag sets {key} twice"));
         }
         Ok(headers)
     }

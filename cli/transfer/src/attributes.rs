@@ -18,6 +18,8 @@ pub(crate) const METADATA: &str = "x-amz-meta-";
 pub(crate) const FILE_TIME: &str = "x-amz-meta-mtime";
 /// The MD5 of the content in base64. rclone reads it if the ETag is not an MD5.
 pub(crate) const CONTENT_HASH: &str = "x-amz-meta-md5chksum";
+/// The tags as a query, sorted by key.
+pub(crate) const TAGGING: &str = "x-amz-tagging";
 pub(crate) const TAG_COUNT: &str = "x-amz-tagging-count";
 pub(crate) const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 pub(crate) const STORAGE_CLASS: &str = "x-amz-storage-class";
@@ -61,6 +63,14 @@ pub(crate) fn set_if_it_fits(headers: &mut HeaderList, name: &str, value: String
     });
     if lengths.sum::<usize>() > USER_METADATA_MAX {
         headers.remove(name);
+    }
+}
+
+/// Makes a copy take its attributes from these headers, and not from its source.
+pub(crate) fn add_directives(headers: &mut HeaderList) {
+    headers.insert("x-amz-metadata-directive".into(), "REPLACE".into());
+    if headers.contains_key(TAGGING) {
+        headers.insert("x-amz-tagging-directive".into(), "REPLACE".into());
     }
 }
 
@@ -195,7 +205,7 @@ impl WantedAttributes {
             let is_meant =
                 self.headers.contains_key(name) || self.removes(name) || is_set_by_uploads(name);
             let is_default = name == CONTENT_TYPE && value.ends_with("/octet-stream");
-            if name == TAG_COUNT {
+            if name == TAG_COUNT && !new.contains_key(TAGGING) {
                 lost.push("tags");
             } else if is_description(name)
                 && !is_meant

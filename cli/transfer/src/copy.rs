@@ -2,7 +2,7 @@
 
 use cairn_model::limits::{PARTS_MAX, PUT_LEN_MAX};
 
-use crate::attributes::{ENCRYPTION, STORAGE_CLASS, TAG_COUNT};
+use crate::attributes::{ENCRYPTION, STORAGE_CLASS, TAG_COUNT, TAGGING, add_directives};
 use crate::forecast::check_allowed;
 use crate::head::ObjectHead;
 use crate::plain::{MultipartUpload, OldObject, written_etag};
@@ -128,13 +128,13 @@ impl TransferRun<'_> {
                 WriteSource::Copy(from, version_id),
             );
         } else if source.size > PUT_LEN_MAX {
-            if source.headers.contains_key(TAG_COUNT) {
-                headers.insert("x-amz-tagging".into(), writer.tags(from, version_id)?);
+            if source.headers.contains_key(TAG_COUNT) && !headers.contains_key(TAGGING) {
+                headers.insert(TAGGING.into(), writer.tags(from, version_id)?);
             }
             writer.copy_parts(to, &headers, &naming, source.size)?;
         } else {
             if !self.wanted.headers.is_empty() {
-                headers.insert("x-amz-metadata-directive".into(), "REPLACE".into());
+                add_directives(&mut headers);
             }
             headers.extend(naming);
             written_etag(

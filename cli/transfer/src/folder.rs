@@ -99,6 +99,7 @@ impl TransferRun<'_> {
                 self,
                 &path,
                 &copy.prefix.joined(name),
+                self.base.as_ref().map(|base| base.as_folder().joined(name)),
                 is_complete && listed.is_none(),
             )
         })?;

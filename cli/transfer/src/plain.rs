@@ -5,6 +5,7 @@ use cairn_s3::api::CompletedPart;
 use cairn_s3::client::writes;
 use serde::Deserialize;
 
+use crate::attributes::add_directives;
 use crate::head::{ObjectHead, data_check};
 use crate::store::NO_HEADERS;
 use crate::{
@@ -182,11 +183,11 @@ impl TransferRun<'_> {
         headers
     }
 
-    /// Gives an object the wanted attributes. It keeps its tags, and no content travels. Returns the new ETag.
+    /// Gives an object the wanted attributes. No content travels. Returns the new ETag.
     pub(crate) fn copy_onto_itself(&self, object: &ObjectName, old: &ObjectHead) -> Result<String> {
         let mut headers = self.wanted.for_same_content(&old.headers);
         headers.extend(self.source_headers(object.path(), old));
-        headers.insert("x-amz-metadata-directive".into(), "REPLACE".into());
+        add_directives(&mut headers);
         written_etag(
             &self.store.send("PUT", &object.path(), &headers, &[])?,
             "CopyObjectResult",

@@ -14,6 +14,8 @@ use crate::{
 pub struct TransferRun<'a> {
     pub(crate) store: &'a RemoteStore<'a>,
     pub(crate) wanted: WantedAttributes,
+    /// The object, or the folder of the objects, whose chunks uploads reuse.
+    pub(crate) base: Option<ObjectName>,
     pub(crate) is_dry: bool,
     pub(crate) forecast: Forecast<'a>,
     pub(crate) quota_forecast: QuotaForecast<'a>,
@@ -33,11 +35,25 @@ impl<'a> TransferRun<'a> {
         Self {
             store,
             wanted,
+            base: None,
             is_dry,
             forecast: Forecast::new(store),
             quota_forecast: QuotaForecast::new(store),
             progress: TransferProgress::new(store.output),
         }
+    }
+
+    /// Lets uploads reuse the chunks of an object, or of the objects with the same names in a folder.
+    #[must_use]
+    pub fn with_base(self, base: Option<ObjectName>) -> Self {
+        Self { base, ..self }
+    }
+
+    /// Returns the named base for the upload of a single object.
+    pub(crate) fn base_of(&self, object: &ObjectName) -> Option<ObjectName> {
+        let base = self.base.as_ref()?;
+        let name = object.key.rsplit('/').next()?;
+        Some(base.joined(if base.is_folder() { name } else { "" }))
     }
 
     pub(crate) fn count<T>(&self, object: &ObjectName, outcome: Result<T>) -> Result<()> {

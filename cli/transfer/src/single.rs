@@ -29,7 +29,8 @@ impl TransferRun<'_> {
         };
         let object = to.joined(name);
         self.progress.expect(found.len());
-        self.count(&object, upload::file(self, from, &object, false))
+        let base = self.base_of(&object);
+        self.count(&object, upload::file(self, from, &object, base, false))
     }
 
     /// Uploads a content of unknown length.

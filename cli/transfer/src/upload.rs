@@ -1,5 +1,6 @@
 //! Uploads one file or stream: decides whether it is written, and how it travels.
 
+mod base;
 mod hashing;
 mod healing;
 mod resets;
@@ -17,7 +18,7 @@ use cairn_digest::Sha256;
 use cairn_model::limits::{CAS_OBJECT_CHUNKS_MAX, CHUNK_LEN_DEFAULT, MIB, PARTS_MAX, PUT_LEN_MAX};
 
 use self::sending::{SentContent, UploadRoute};
-use crate::attributes::{CONTENT_TYPE, ENCRYPTION, METADATA, TAG_COUNT};
+use crate::attributes::{CONTENT_TYPE, ENCRYPTION, METADATA, TAG_COUNT, TAGGING};
 use crate::comparison::{ComparedStream, ContentComparison, USUAL_PARTS_MIB};
 use crate::equal_files::EqualFile;
 use crate::files::{OpenFile, about};
@@ -41,7 +42,9 @@ struct ObjectUpload<'a> {
     size: u64,
     old: Option<ObjectHead>,
     chunks: ChunkList,
-    /// Where the old object has the chunk with a hash.
+    /// Another object whose chunks are reused instead of the old ones, and its pieces.
+    base: Option<(ObjectName, Vec<ObjectPiece>)>,
+    /// Where the base, or else the old object, has the chunk with a hash.
     old_offsets: BTreeMap<String, u64>,
     /// Whether the store may keep chunks for this upload.
     has_leases: AtomicBool,
@@ -56,6 +59,7 @@ pub(crate) fn file(
     run: &TransferRun<'_>,
     path: &Path,
     object: &ObjectName,
+    base: Option<ObjectName>,
     is_unlisted: bool,
 ) -> Result<Option<EqualFile>> {
     let file = OpenFile::new(path).map_err(about(path))?;
@@ -70,7 +74,7 @@ pub(crate) fn file(
         upload.look_at_old()?;
         upload.heal(&file)?;
     }
-    let etag = upload.replace(&file)?;
+    let etag = upload.replace(&file, base)?;
     Ok(etag.map(|etag| EqualFile::new(&file.opened, &etag)))
 }
 
@@ -91,6 +95,7 @@ pub(crate) fn stream(
     upload.look_at_old()?;
     if !run.is_dry {
         upload.ask_for_target()?;
+        upload.choose_base(run.base_of(object));
     }
     let mut stream = ComparedStream {
         // A terminal would wait for more after its end.
@@ -138,6 +143,7 @@ impl<'a> ObjectUpload<'a> {
             size,
             old: None,
             chunks: ChunkList::default(),
+            base: None,
             old_offsets: BTreeMap::new(),
             has_leases: AtomicBool::new(false),
             counted: AtomicU64::new(0),
@@ -165,7 +171,13 @@ impl<'a> ObjectUpload<'a> {
                     "you may not read it or see that it is absent, so it is written without a comparison, and does not keep an old object's KMS key",
                 );
             }
-            OldObject::Found(old) => {
+            OldObject::Found(mut old) => {
+                // A HEAD only counts the tags. Tags that cannot be read differ from the wanted tags.
+                if self.run.wanted.headers.contains_key(TAGGING)
+                    && let Ok(tags) = self.run.tags(self.object, None)
+                {
+                    old.headers.insert(TAGGING.into(), tags);
+                }
                 self.headers = self.headers_after(&old.headers);
                 self.old = Some(old);
             }
@@ -211,7 +223,7 @@ impl<'a> ObjectUpload<'a> {
         Ok(Some(etag))
     }
 
-    fn replace(mut self, file: &OpenFile<'_>) -> Result<Option<String>> {
+    fn replace(mut self, file: &OpenFile<'_>, base: Option<ObjectName>) -> Result<Option<String>> {
         let is_equal = self
             .comparison()
             .map_or(Ok(false), |comparison| comparison.with_file(file))?;
@@ -223,9 +235,9 @@ impl<'a> ObjectUpload<'a> {
             }
             self.warn_of_resets(old);
             self.headers = self.run.wanted.for_same_content(&old.headers);
-            if old.headers.contains_key(TAG_COUNT) {
+            if old.headers.contains_key(TAG_COUNT) && !self.headers.contains_key(TAGGING) {
                 self.headers
-                    .insert("x-amz-tagging".into(), self.run.tags(self.object, None)?);
+                    .insert(TAGGING.into(), self.run.tags(self.object, None)?);
             }
             // Nothing of it is lost.
             self.old = None;
@@ -236,6 +248,7 @@ impl<'a> ObjectUpload<'a> {
             return self.finish(None);
         }
         self.ask_for_target()?;
+        self.choose_base(base);
         let route = self.route();
         let has_chunks = matches!(route, UploadRoute::Chunks | UploadRoute::Blocks(_));
         match self
@@ -269,7 +282,7 @@ impl<'a> ObjectUpload<'a> {
         }
         let permissions = self.run.forecast.permissions("s3:PutObject", self.object);
         // A policy can demand headers, which the question cannot name.
-        if !self.has_headers_of_s3() {
+        if !self.has_headers_of_s3() && !self.headers.contains_key(TAGGING) {
             check_allowed("s3:PutObject", permissions.as_ref())?;
         }
         let source = if size > SMALL_LEN_MAX {
@@ -359,7 +372,7 @@ impl<'a> ObjectUpload<'a> {
     fn has_headers_of_s3(&self) -> bool {
         self.headers
             .keys()
-            .any(|name| name != CONTENT_TYPE && !name.starts_with(METADATA))
+            .any(|name| name != CONTENT_TYPE && name != TAGGING && !name.starts_with(METADATA))
     }
 
     /// Chooses how the content travels. Each choice gives a digest that an auditor can compute from the file alone.
@@ -404,14 +417,15 @@ impl<'a> ObjectUpload<'a> {
     /// Returns the length of the blocks of an object from an S3 client, if half of the file still fits them.
     fn fitting_block_length(&self) -> Option<u64> {
         let file = self.file?;
-        let length = self.chunks.pieces.first()?.length;
+        let (_, pieces) = self.reused();
+        let length = pieces.first()?.length;
         let is_usual =
             length <= CHUNK_LEN_DEFAULT && USUAL_PARTS_MIB.iter().any(|mib| mib * MIB == length);
         if !is_usual || self.size.div_ceil(length) > CAS_OBJECT_CHUNKS_MAX as u64 {
             return None;
         }
         let mut fitting = 0;
-        for piece in &self.chunks.pieces {
+        for piece in pieces {
             let is_block = piece.offset % length == 0
                 && piece.length == length.min(self.size.saturating_sub(piece.offset));
             if is_block && file.has(piece) {

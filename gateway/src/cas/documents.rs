@@ -6,7 +6,9 @@ use cairn_identity::{Scope, Scopes};
 use cairn_model::{Sha256, limits};
 use cairn_requests::Caller;
 use cairn_requests::json::{self, Fields, JsonError};
+use cairn_s3::ObjectTags;
 use cairn_s3::object_headers::ObjectHeaders;
+use cairn_s3::settings::Tag;
 use cairn_service::account_shares::Reservation;
 use cairn_service::chunks::EMPTY;
 use http::{HeaderName, HeaderValue};
@@ -88,7 +90,7 @@ fn check_count(count: usize, most: usize) -> Result<(), JsonError> {
     Ok(())
 }
 
-/// `{"chunks":[{"sha256","length"}, ...],"content_type","metadata":{...}}`
+/// `{"chunks":[{"sha256","length"}, ...],"content_type","metadata":{...},"tags":{...}}`
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ObjectQuery {
     /// The chunks and their lengths, in order and without empty chunks. There are at most `CAS_OBJECT_CHUNKS_MAX`.
@@ -117,15 +119,25 @@ impl ObjectQuery {
             content_type: Option<String>,
             #[serde(default)]
             metadata: Pairs,
+            #[serde(default)]
+            tags: Pairs,
         }
         let wire: Wire = json::read(document, "an object").map_err(JsonError::invalid)?;
         check_count(wire.chunks.len(), limits::CAS_OBJECT_CHUNKS_MAX)?;
         let pieces = wire.chunks.into_iter();
         let chunks = pieces.map(|Fields(piece)| piece_of(piece.sha256.0, piece.length));
         let chunks = chunks.filter_map(Result::transpose);
+        let tags = wire
+            .tags
+            .0
+            .into_iter()
+            .map(|(key, value)| Tag { key, value });
         Ok(Self {
             chunks: chunks.collect::<Result<_, _>>()?,
-            headers: headers(wire.content_type, wire.metadata)?,
+            headers: ObjectHeaders {
+                tags: ObjectTags::new(tags.collect())?,
+                ..headers(wire.content_type, wire.metadata)?
+            },
         })
     }
 }

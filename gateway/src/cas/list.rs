@@ -11,8 +11,9 @@ use http::{Response, StatusCode};
 use serde_json::json;
 
 use super::reach::{BASE, ChunkReach, TARGET};
+use super::siblings;
 
-pub(super) const PARAMETERS: &[&str] = &["versionId", "offset", "limit"];
+pub(super) const PARAMETERS: &[&str] = &["versionId", "offset", "limit", "sibling"];
 const ACCEPTS_CHUNKS: &str = "accepts_chunks";
 
 pub(super) async fn answer(
@@ -39,8 +40,19 @@ pub(super) async fn answer(
         limit.ok_or_else(|| JsonError::invalid(format!("limit is from 1 to {CAS_MISSING_MAX}")))?;
     let request = BucketRequest {
         expected_owner: head.header("x-amz-expected-bucket-owner")?,
+        if_incomplete: crate::version::if_incomplete(caller.service(), head).await?,
         ..BucketRequest::new(&caller.origin, bucket)
     };
+    if let Some(size_min) = head.query().get("sibling") {
+        let is_alone = (version, offset, limit) == (Version::Newest, 0, CAS_MISSING_MAX);
+        let (Ok(size_min), true) = (size_min.parse(), is_alone) else {
+            let message = "sibling is a number of bytes, and takes no other parameter";
+            return Err(JsonError::invalid(message));
+        };
+        let found = siblings::find(caller.service(), &request, key, size_min).await?;
+        let found = json!({ "key": found.as_ref().map(ObjectKey::as_str) });
+        return Ok(json::answer(StatusCode::OK, &found));
+    }
     let listing = caller
         .service()
         .list_chunks(&request, key, version, offset, limit)

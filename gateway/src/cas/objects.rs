@@ -44,7 +44,7 @@ pub(super) async fn put(
         let part = UploadPart::from_head(&caller.head)?;
         if headers != Default::default() || !conditions.is_empty() {
             return Err(JsonError::invalid(
-                "a part has neither a content type, metadata nor conditions",
+                "a part has neither a content type, metadata, tags nor conditions",
             ));
         }
         let made =

@@ -50,7 +50,7 @@ pub(crate) struct ChunkPatcher<'a> {
 }
 
 impl<'a> ChunkPatcher<'a> {
-    /// `old` are the pieces of the object that is replaced. `whole_size` is `None` for a long stream.
+    /// `old` are the pieces of `object`, which is the base or the replaced object. `whole_size` is `None` for a long stream.
     pub(crate) fn new(
         run: &'a TransferRun<'a>,
         object: &'a ObjectName,

@@ -8,11 +8,12 @@ use std::sync::atomic::Ordering;
 
 use cairn_cutting::{CHUNK_LEN_MAX, Chunks, PART_CHUNKS};
 use cairn_model::limits::CAS_OBJECT_CHUNKS_MAX;
+use cairn_s3::Query;
 use cairn_world::lock;
 use serde_json::json;
 
 use super::ObjectUpload;
-use crate::attributes::{CONTENT_TYPE, METADATA};
+use crate::attributes::{CONTENT_TYPE, METADATA, TAGGING};
 use crate::delta::ChunkPatcher;
 use crate::files::{self, about};
 use crate::listing::ObjectPiece;
@@ -134,7 +135,7 @@ impl<'a> ObjectUpload<'a> {
         let patcher = self.patcher();
         let pieces = self.send_missing(Chunks::of(content), &patcher)?;
         let is_block = |piece: &ObjectPiece| piece.length > CHUNK_LEN_MAX as u64;
-        if !patcher.has_saved() && self.chunks.pieces.iter().any(is_block) {
+        if !patcher.has_saved() && self.base.is_none() && self.chunks.pieces.iter().any(is_block) {
             self.run.progress.explain(
                 self.object,
                 "it travels whole this time, because an S3 client has written it, and its blocks cannot be kept",
@@ -151,13 +152,8 @@ impl<'a> ObjectUpload<'a> {
     fn patcher(&self) -> ChunkPatcher<'_> {
         // A short stream has been read to its end.
         let size = (self.file.is_some() || self.size <= PART_LEN).then_some(self.size);
-        ChunkPatcher::new(
-            self.run,
-            self.object,
-            &self.chunks.pieces,
-            size,
-            self.chunk_headers(&[]),
-        )
+        let (object, pieces) = self.reused();
+        ChunkPatcher::new(self.run, object, pieces, size, self.chunk_headers(&[]))
     }
 
     /// Uploads the chunks that the account lacks, as patches where that saves bytes.
@@ -259,9 +255,15 @@ impl<'a> ObjectUpload<'a> {
             })
             .collect();
         let content_type = headers.get(CONTENT_TYPE);
-        let document =
-            json!({ "chunks": chunks, "content_type": content_type, "metadata": metadata })
-                .to_string();
+        let mut document =
+            json!({ "chunks": chunks, "content_type": content_type, "metadata": metadata });
+        // The previous release refuses this member.
+        if let (Some(tags), Some(members)) = (headers.get(TAGGING), document.as_object_mut()) {
+            let tags =
+                Query::parse_lists(tags).map_err(|error| TransferError::new("tags", error))?;
+            members.insert("tags".into(), tags.pairs().collect());
+        }
+        let document = document.to_string();
         let path = format!("/cas/objects{target}");
         let reach = self.chunk_headers(pieces);
         let send = || {

@@ -8,14 +8,14 @@ use crate::plain::PART_LEN;
 use crate::{HeaderList, Result, TransferError};
 
 impl ObjectUpload<'_> {
-    /// Returns the headers of a request that uses these pieces. The old object is the base if it has one of them.
+    /// Returns the headers of a request that uses these pieces. They name the reused object if it has one of the pieces.
     pub(super) fn chunk_headers(&self, pieces: &[ObjectPiece]) -> HeaderList {
         let reused = pieces
             .iter()
             .filter_map(|piece| self.old_offsets.get(&piece.sha256));
-        let mut headers = reused
-            .min()
-            .map_or_else(HeaderList::new, |offset| self.object.as_base(None, *offset));
+        let mut headers = reused.min().map_or_else(HeaderList::new, |offset| {
+            self.reused().0.as_base(None, *offset)
+        });
         headers.insert("x-cairn-target".into(), self.object.encoded());
         if self.file.is_some() {
             headers.insert("x-cairn-target-size".into(), self.size.to_string());

@@ -121,7 +121,8 @@ fn invalid_documents_are_refused() {
         piece(json!({ "length": limits::CHUNK_LEN_MAX + 1 })),
         piece(json!({ "length": u64::MAX })),
         piece(json!({ "sha256": EMPTY.to_string() })),
-        json!({ "chunks": [], "tags": {} }),
+        json!({ "chunks": [], "acl": {} }),
+        json!({ "chunks": [], "tags": { "": "a tag needs a key" } }),
         json!({ "chunks": [], "metadata": [] }),
         json!({ "chunks": [], "metadata": { "a": 1 } }),
     ] {

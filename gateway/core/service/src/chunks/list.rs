@@ -35,11 +35,12 @@ pub struct ChunkListing {
 pub struct ChunkPage {
     etag: String,
     version_id: Option<String>,
-    size: u64,
+    /// The length of the object.
+    pub size: u64,
     /// The CRC-64/NVME of all bytes, as S3 encodes it, if it is stored.
     crc64nvme: Option<String>,
     /// Whether the chunks are ciphertext, and therefore not listed.
-    encrypted: bool,
+    pub encrypted: bool,
     chunks: Vec<ListedChunk>,
     /// The offset of the next page.
     next: Option<u64>,
