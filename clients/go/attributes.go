@@ -13,6 +13,7 @@ const (
 	encryptionHeader = "x-amz-server-side-encryption"
 	kmsKeyHeader     = encryptionHeader + "-aws-kms-key-id"
 	classHeader      = "x-amz-storage-class"
+	taggingHeader    = "x-amz-tagging"
 	metadataPrefix   = "x-amz-meta-"
 	// hashHeader has the MD5 of the content in base64. rclone reads it if the ETag is not an MD5.
 	hashHeader = metadataPrefix + "md5chksum"
@@ -33,10 +34,20 @@ type attributes struct {
 	headers values
 	// metadata is also among the headers. It is nil if the caller has not named any.
 	metadata values
+	tags     values
+}
+
+// taggingOf returns the header for tags, which is equal for equal tags.
+func taggingOf(tags values) string {
+	pairs := map[string][]string{}
+	for key, value := range tags {
+		pairs[key] = []string{value}
+	}
+	return canonicalQuery(nil, pairs)
 }
 
 func attributesOf(options UploadOptions) (attributes, error) {
-	wanted := attributes{headers: values{}}
+	wanted := attributes{headers: values{}, tags: options.Tags}
 	if options.KMSKeyID != "" && options.Encryption == "" {
 		options.Encryption = "aws:kms"
 	}
@@ -48,6 +59,7 @@ func attributesOf(options UploadOptions) (attributes, error) {
 		classHeader:      options.StorageClass,
 		encryptionHeader: options.Encryption,
 		kmsKeyHeader:     options.KMSKeyID,
+		taggingHeader:    taggingOf(options.Tags),
 	}
 	for name, value := range given {
 		if value != "" {
@@ -120,6 +132,9 @@ func (a attributes) forSameContent(old values) values {
 		}
 	}
 	headers["x-amz-metadata-directive"] = "REPLACE"
+	if len(a.tags) > 0 {
+		headers["x-amz-tagging-directive"] = "REPLACE"
+	}
 	dropBeyondLimit(headers, hashHeader)
 	addTime(headers, old[timeHeader])
 	return headers
@@ -177,7 +192,7 @@ func (a attributes) lost(old, headers values) (names []string) {
 		}
 	}
 	sort.Strings(names)
-	if old["x-amz-tagging-count"] != "" {
+	if old["x-amz-tagging-count"] != "" && len(a.tags) == 0 {
 		names = append(names, "tags")
 	}
 	return names

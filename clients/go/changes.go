@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"strings"
 	"time"
 )
 
@@ -40,17 +41,26 @@ type Changes struct {
 	bucket   string
 	follow   bool
 	ahead    [][]byte
+	startErr error
 }
 
 // Changes returns a reader of the changes after a position, after "now", or of all changes if it is empty. With follow,
-// the reader waits at the end of the log.
+// the reader waits at the end of the log. For "now", this call asks the store for the Position, and Next returns any error.
 func (c *Client) Changes(bucket, after string, follow bool) *Changes {
-	return &Changes{Position: after, client: c, bucket: bucket, follow: follow}
+	reader := &Changes{Position: after, client: c, bucket: bucket}
+	// A repeated request or a restarted program would take "now" for a later time, and skip the changes in between.
+	if strings.EqualFold(after, "now") {
+		if _, err := reader.Next(context.Background()); err != io.EOF {
+			reader.startErr = err
+		}
+	}
+	reader.follow = follow
+	return reader
 }
 
 // Next returns the next change. A reader that does not follow returns io.EOF at the end of the log.
 func (r *Changes) Next(ctx context.Context) (Change, error) {
-	for {
+	for r.startErr == nil {
 		query := values{"bucket": r.bucket, "after": r.Position}
 		if r.follow {
 			query["wait"] = "20"
@@ -77,4 +87,5 @@ func (r *Changes) Next(ctx context.Context) (Change, error) {
 			return Change{}, io.EOF
 		}
 	}
+	return Change{}, r.startErr
 }

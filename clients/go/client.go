@@ -39,9 +39,10 @@ type Config struct {
 type Client struct {
 	config Config
 	// keys is nil if requests are not signed.
-	keys    provider
-	service string
-	asOf    string
+	keys             provider
+	service          string
+	asOf             string
+	allowsIncomplete bool
 }
 
 // Error is a refusal of the store, or data that is not what it should be.
@@ -123,9 +124,17 @@ func (c Config) completed(endpoint string, profile values) (Config, error) {
 	return c, err
 }
 
-// AsOf returns a client that reads buckets with versioning as they were at a time.
+// AsOf returns a client that reads buckets with versioning as they were at a time. A read fails with the code
+// IncompleteHistory if a version may have been removed.
 func (c *Client) AsOf(when time.Time) *Client {
 	past := *c
 	past.asOf = when.UTC().Format("2006-01-02T15:04:05.000Z")
 	return &past
+}
+
+// AllowIncomplete returns a client whose reads of the past return what is left of an incomplete history.
+func (c *Client) AllowIncomplete() *Client {
+	lenient := *c
+	lenient.allowsIncomplete = true
+	return &lenient
 }

@@ -200,6 +200,19 @@ func (o object) beforeWrite(ctx context.Context, namesEncryption, isEncrypted bo
 	return nil, nil
 }
 
+// tags returns the tags, or no tags if the user may not read them.
+func (o object) tags(ctx context.Context) values {
+	var found struct {
+		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
+	}
+	_ = o.client.document(ctx, call{method: "GET", path: o.path(), lists: url.Values{"tagging": {""}}}, "Tagging", &found)
+	tags := values{}
+	for _, tag := range found.Tags {
+		tags[tag.Key] = tag.Value
+	}
+	return tags
+}
+
 // readRange reads a piece through S3, if the object still has this ETag.
 func (o object) readRange(ctx context.Context, etag string, wanted piece) ([]byte, error) {
 	span := fmt.Sprintf("bytes=%d-%d", wanted.Offset, wanted.Offset+wanted.Length-1)

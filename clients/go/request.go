@@ -132,6 +132,9 @@ func (c *Client) prepare(ctx context.Context, wanted call) (*http.Request, error
 		}
 		request.Header.Set("x-cairn-as-of", c.asOf)
 	}
+	if c.allowsIncomplete && (request.Header.Get("x-cairn-as-of") != "" || wanted.query["as_of"] != "") {
+		request.Header.Set("x-cairn-allow-incomplete", "true")
+	}
 	if c.keys != nil {
 		credentials, err := c.keys(ctx)
 		if err != nil {

@@ -17,6 +17,9 @@ func (c *Client) Stage(ctx context.Context, content io.ReaderAt, size int64, add
 	if err != nil {
 		return Complete{}, err
 	}
+	if options.Base != "" {
+		return Complete{}, failure("InvalidArgument", "Stage sends the whole content, so it takes no Base")
+	}
 	if size < 0 {
 		return Complete{}, failure("InvalidArgument", "the size of the content must be known")
 	}

@@ -29,6 +29,9 @@ type UploadOptions struct {
 	// Encryption is "AES256" or "aws:kms", by default that of the old object.
 	Encryption string
 	KMSKeyID   string
+	Tags       map[string]string
+	// Base is the address of an object whose chunks are reused, or of a folder whose objects have the same names.
+	Base string
 }
 
 // DownloadOptions are the options of Download.
@@ -109,7 +112,19 @@ func (c *Client) Upload(ctx context.Context, from, address string, options Uploa
 		return Progress{}, err
 	}
 	count := newCounter(options.Progress, options.Notice)
-	step := func(next pair) error { return count.file(uploadFile(ctx, next, wanted, count)) }
+	base, err := c.object(options.Base)
+	if err != nil && options.Base != "" {
+		return Progress{}, err
+	}
+	step := func(next pair) error {
+		reused := base
+		if info.IsDir() {
+			reused.key = base.folder() + strings.TrimPrefix(next.object.key, target.folder())
+		} else if base.key == base.folder() {
+			reused.key += path.Base(next.object.key)
+		}
+		return count.file(uploadFile(ctx, next, reused, wanted, count))
+	}
 	if info.IsDir() {
 		scan := folderScan{count: count}
 		scan.visit(from, target, nil)

@@ -20,6 +20,9 @@ const (
 	baseChunksMax = 100_000
 	// The store names first the chunks that the user cannot reach, and then those that it has lost.
 	commitRepeats = 2
+	// For a file up to this length, the search for a base costs too much of what it can save.
+	unsearchedMax = 16 << 20
+	unusableBase  = "its base is not used, because the base is absent, encrypted or not readable"
 )
 
 // A bad connection causes these refusals, so they only interrupt an upload.
@@ -30,7 +33,10 @@ type upload struct {
 	file   *os.File
 	opened os.FileInfo
 	old    listing
-	wanted attributes
+	// reused has the chunks in reusable. Until chooseBase has run, it is the base that the caller has named.
+	reused   object
+	reusable listing
+	wanted   attributes
 	// headers are those of a new content.
 	headers values
 	count   *counter
@@ -46,14 +52,14 @@ func partLengthFor(size int64) int64 {
 	return partLength
 }
 
-func uploadFile(ctx context.Context, next pair, wanted attributes, count *counter) (err error) {
-	u := upload{object: next.object, wanted: wanted, count: count, doneInChunks: new(atomic.Int64)}
+func uploadFile(ctx context.Context, next pair, base object, wanted attributes, count *counter) (err error) {
+	u := upload{object: next.object, reused: base, wanted: wanted, count: count, doneInChunks: new(atomic.Int64)}
 	if !utf8.ValidString(u.key) {
 		return failure("InvalidArgument", "a name that is not UTF-8 cannot be a key")
 	}
 	// Opening a pipe would wait for a writer.
 	if info, err := os.Stat(next.path); err == nil && !info.Mode().IsRegular() {
-		return failure("InvalidArgument", "%s is neither a file nor a folder", next.path)
+		return failure("InvalidArgument", "%s is not a regular file", next.path)
 	}
 	if u.file, err = os.Open(next.path); err != nil {
 		return err
@@ -127,6 +133,9 @@ func (u upload) heal(ctx context.Context) {
 }
 
 func (u upload) keep(ctx context.Context, stored values) error {
+	if len(u.wanted.tags) > 0 && stored != nil {
+		stored[taggingHeader] = taggingOf(u.tags(ctx))
+	}
 	err := u.checkUnchanged()
 	if err == nil && !u.wanted.areThoseOf(stored) {
 		headers := u.wanted.forSameContent(stored)
@@ -176,6 +185,7 @@ func (u upload) write(ctx context.Context) error {
 
 // tryChunks uploads in chunks, or returns why S3 has to be used. After an interruption the leases stay, to resume.
 func (u upload) tryChunks(ctx context.Context) (obstacle string, _ error) {
+	u.reused, u.reusable = u.chooseBase(ctx)
 	err := u.inChunks(ctx)
 	if hasCode(err, "QuotaExceeded") && u.doneInChunks.Load() < u.opened.Size() {
 		// The chunks of an interrupted upload of another content may have filled the quota.
@@ -200,6 +210,27 @@ func (u upload) tryChunks(ctx context.Context) (obstacle string, _ error) {
 	}
 	u.count.add(Progress{Bytes: -u.doneInChunks.Load()})
 	return obstacle, nil
+}
+
+// chooseBase returns the object whose chunks are reused: the named base, a sibling of a long file, or the old object.
+// A base only saves traffic, so failures are ignored.
+func (u upload) chooseBase(ctx context.Context) (object, listing) {
+	base := u.reused
+	if base.bucket == "" && u.opened.Size() > unsearchedMax && len(u.old.Chunks) == 0 {
+		var found struct{ Key string }
+		query := values{"sibling": fmt.Sprint(u.opened.Size() / 2)}
+		search := call{method: "GET", path: "/cas/objects" + u.path(), query: query, headers: u.asBase(0)}
+		if _, err := u.client.exchange(ctx, search, nil, &found); err == nil && found.Key != "" {
+			base = u.with(found.Key)
+		}
+	}
+	if base.bucket != "" {
+		if chunks, _ := base.list(ctx); len(chunks.Chunks) > 0 {
+			return base, chunks
+		}
+		u.count.notice(u.address()+": "+unusableBase, unusableBase)
+	}
+	return u.object, u.old
 }
 
 // leasing adds the headers that lease chunks only until the object is made.
@@ -333,19 +364,19 @@ func (u upload) inChunks(ctx context.Context) error {
 	return err
 }
 
-// base names the old object. If it has too many chunks for a base, it selects those around a part.
+// base names the reused object. If it has too many chunks for a base, it selects those around a part.
 func (u upload) base(part int) values {
-	if len(u.old.Chunks) == 0 {
+	if len(u.reusable.Chunks) == 0 {
 		return nil
 	}
 	first := part*partChunks - baseChunksMax/2
-	if last := len(u.old.Chunks) - baseChunksMax; first > last {
+	if last := len(u.reusable.Chunks) - baseChunksMax; first > last {
 		first = last
 	}
 	if first < 0 {
 		first = 0
 	}
-	return u.asBase(u.old.Chunks[first].Offset)
+	return u.reused.asBase(u.reusable.Chunks[first].Offset)
 }
 
 func (u upload) countChunk(done piece) {
@@ -356,15 +387,15 @@ func (u upload) countChunk(done piece) {
 // chunks keeps the blocks of an object from an S3 client, if half of the file still fits them. All borders are kept
 // then. With a mix of old and new ones, nobody could compare the file with its receipt.
 func (u upload) chunks() *bufio.Scanner {
-	if len(u.old.Chunks) == 0 || u.old.Chunks[0].Length < partMin {
+	if len(u.reusable.Chunks) == 0 || u.reusable.Chunks[0].Length < partMin {
 		return Chunks(u.file)
 	}
 	size := u.opened.Size()
-	step := u.old.Chunks[0].Length
+	step := u.reusable.Chunks[0].Length
 	count := (size + step - 1) / step
 	isUsable := count <= int64(objectChunksMax) && contains(likelyPartLengths(size, count), step)
 	var fitting int64
-	for _, next := range u.old.Chunks {
+	for _, next := range u.reusable.Chunks {
 		isBlock := next.Offset%step == 0 && (next.Length == step || (next.Length < step && next.Offset+next.Length == size))
 		if isUsable && isBlock && found(u.file, next.Offset, next) != nil {
 			fitting += next.Length
@@ -373,14 +404,16 @@ func (u upload) chunks() *bufio.Scanner {
 			return blocks(u.file, int(step))
 		}
 	}
-	u.count.travelsWhole(u.object, "an S3 client wrote it, and too few of its blocks still fit")
+	if u.reused == u.object {
+		u.count.travelsWhole(u.object, "an S3 client wrote it, and too few of its blocks still fit")
+	}
 	return Chunks(u.file)
 }
 
 // sendMissing cuts the file, and uploads the chunks that the account lacks.
 func (u upload) sendMissing(ctx context.Context) (pieces []piece, _ error) {
 	known, running, chunks, end := map[string]bool{}, newGroup(), u.chunks(), int64(0)
-	for _, next := range u.old.Chunks {
+	for _, next := range u.reusable.Chunks {
 		known[next.Sha256] = true
 	}
 	for ctx.Err() == nil && chunks.Scan() {
@@ -439,6 +472,9 @@ func (u upload) commit(ctx context.Context, pieces []piece, query, base, headers
 	}
 	if contentType := headers["content-type"]; contentType != "" {
 		document["content_type"] = contentType
+	}
+	if headers[taggingHeader] != "" {
+		document["tags"] = u.wanted.tags
 	}
 	var made struct{ Etag string }
 	wanted := u.leasing(call{method: "POST", path: "/cas/objects" + u.path(), query: query, headers: base})

@@ -45,6 +45,9 @@ def copy_arguments(order):
     if os.path.isdir(path) if is_upload else url.endswith("/"):
         arguments.append("--recursive")
     options = {"timeout": "--timeout", "as_of": "--as-of", "version": "--version-id", "type": "--content-type"}
+    options["base"] = "--base"
+    arguments += [f"--tag={key}={value}" for key, value in order.get("tags", {}).items()]
+    arguments += ["--allow-incomplete"] * order.get("allow_incomplete", False)
     return arguments + [f"{option}={order[name]}" for name, option in options.items() if name in order]
 
 

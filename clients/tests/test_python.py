@@ -58,6 +58,31 @@ def test_the_state_file_repeats_only_the_change_that_was_not_finished(cairnstore
     assert (list(keys()), list(keys())) == (["b", "c"], [])
 
 
+@pytest.mark.basic
+def test_a_consumer_from_now_gets_the_change_on_which_it_has_failed(cairnstore, s3, bucket, tmp_path):
+    def start():
+        return cairnstore.Client().changes(bucket, after="now", follow=False, state=tmp_path / "state")
+
+    s3.put_object(Bucket=bucket, Key="earlier", Body=b"")
+    failing = start()
+    s3.put_object(Bucket=bucket, Key="a", Body=b"")
+    assert next(failing)["key"] == "a"
+    s3.put_object(Bucket=bucket, Key="b", Body=b"")
+    assert [change["key"] for change in start()] == ["a", "b"]
+
+
+@pytest.mark.basic
+def test_the_hints_of_zarr_and_dask_are_accepted(files, bucket):
+    files.pipe(f"{bucket}/a", b"one")
+    with type(files)(asynchronous=True).open(f"{bucket}/a", default_cache="none") as file:
+        assert file.read() == b"one"
+
+
+def test_a_folder_cannot_be_staged(cairnstore, bucket, tmp_path):
+    with pytest.raises(cairnstore.CairnError, match="is not a regular file"):
+        cairnstore.Client().stage(tmp_path, f"s3://{bucket}/a")
+
+
 def test_pandas_writes_and_reads_urls(files, bucket):
     table = pandas.DataFrame({"number": range(100_000)})
     table.to_csv(f"cairn://{bucket}/a/table.csv", index=False)

@@ -1,11 +1,13 @@
 import { toBase64 } from "./bytes.js";
 import { CairnError } from "./error.js";
 import { md5 } from "./md5.js";
+import { percentEncoded } from "./sign.js";
 import type { Source } from "./source.js";
 
 export const ENCRYPTION = "x-amz-server-side-encryption";
 export const KMS_KEY = `${ENCRYPTION}-aws-kms-key-id`;
 export const STORAGE_CLASS = "x-amz-storage-class";
+export const TAGGING = "x-amz-tagging";
 const METADATA = "x-amz-meta-";
 /** The MD5 of the content in base64. rclone reads it if the ETag is not an MD5. */
 const HASH = `${METADATA}md5chksum`;
@@ -26,6 +28,13 @@ export interface ObjectOptions {
   /** `AES256` or `aws:kms`, by default that of the old object. */
   encryption?: string;
   kmsKeyId?: string;
+  tags?: Record<string, string>;
+}
+
+/** Returns the header for tags, which is equal for equal tags. */
+export function taggingOf(tags: Fields = {}): string {
+  const pairs = Object.entries(tags).map((tag) => tag.map(percentEncoded).join("="));
+  return pairs.sort().join("&");
 }
 
 const selected = (fields: Fields, isWanted: (name: string) => boolean): Fields =>
@@ -61,7 +70,7 @@ export class Attributes {
   readonly headers: Fields = {};
   readonly metadata?: Fields;
 
-  constructor({ contentType, metadata, storageClass, encryption, kmsKeyId }: ObjectOptions) {
+  constructor({ contentType, metadata, storageClass, encryption, kmsKeyId, tags }: ObjectOptions) {
     if (kmsKeyId) encryption ||= "aws:kms";
     if (kmsKeyId && !encryption?.startsWith("aws:kms")) {
       throw new CairnError("InvalidArgument", "a KMS key needs the encryption aws:kms");
@@ -71,6 +80,7 @@ export class Attributes {
       [STORAGE_CLASS]: storageClass,
       [ENCRYPTION]: encryption,
       [KMS_KEY]: kmsKeyId,
+      [TAGGING]: taggingOf(tags),
     };
     for (const [name, value] of Object.entries(given)) if (value) this.headers[name] = value;
     this.metadata =
@@ -113,7 +123,7 @@ export class Attributes {
     const names = Object.keys(this.forSameContent(old)).filter(
       (name) => name in old && !(name in given) && headers[name] !== old[name] && !isPlain(name),
     );
-    return names.sort().concat(old["x-amz-tagging-count"] ? ["tags"] : []);
+    return names.sort().concat(old["x-amz-tagging-count"] && !headers[TAGGING] ? ["tags"] : []);
   }
 
   /** Returns the headers of a copy, which changes only what is asked for. */
@@ -123,6 +133,7 @@ export class Attributes {
       (name) => KEPT.test(name) || name === HASH || (!this.metadata && name.startsWith(METADATA)),
     );
     const headers = withinLimit({ ...kept, ...this.forNewContent(old), "x-amz-metadata-directive": "REPLACE" });
+    if (headers[TAGGING]) headers["x-amz-tagging-directive"] = "REPLACE";
     return withTime(headers, old[TIME]);
   }
 }

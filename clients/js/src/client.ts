@@ -23,7 +23,10 @@ import { type Source, sourceOf } from "./source.js";
 import { type Settings, Store } from "./store.js";
 import { Upload } from "./upload.js";
 
-export interface UploadOptions extends ObjectOptions, Listeners {}
+export interface UploadOptions extends ObjectOptions, Listeners {
+  /** The URL of an object whose chunks are reused, or of a folder whose objects have the same names. */
+  base?: string;
+}
 
 export interface DownloadOptions extends Listeners {
   versionId?: string;
@@ -35,6 +38,8 @@ export const UPLOAD_OPTIONS = [
   "storageClass",
   "encryption",
   "kmsKeyId",
+  "tags",
+  "base",
   "progress",
   "notice",
 ] as const;
@@ -57,9 +62,15 @@ export class Client {
     this.jobs = new Jobs(this.store);
   }
 
-  /** Returns a client that reads buckets with versioning as they were at a time. */
-  asOf(when: Date | string): this {
-    const store = new Store(this.store.settings, typeof when === "string" ? when : when.toISOString());
+  /**
+   * Returns a client that reads buckets with versioning as they were at a time.
+   *
+   * A read throws `IncompleteHistory` if a version may have been removed. `allowIncomplete` reads what is left.
+   */
+  asOf(when: Date | string, options: { allowIncomplete?: boolean } = {}): this {
+    allowOnly(options, ["allowIncomplete"]);
+    const time = typeof when === "string" ? when : when.toISOString();
+    const store = new Store(this.store.settings, time, options.allowIncomplete);
     return Object.assign(Object.create(Object.getPrototypeOf(this)), this, { store });
   }
 
@@ -67,7 +78,9 @@ export class Client {
   async upload(content: Blob | Source, url: string, options: UploadOptions = {}): Promise<Progress> {
     allowOnly(options, UPLOAD_OPTIONS);
     const counter = new Counter(options);
-    await new Upload(sourceOf(content), StoredObject.at(this.store, url), counter, new Attributes(options)).run();
+    const target = StoredObject.at(this.store, url);
+    const base = options.base ? StoredObject.at(this.store, options.base).counterpartOf(target) : undefined;
+    await new Upload(sourceOf(content), target, counter, new Attributes(options), base).run();
     return counter.total;
   }
 

@@ -161,7 +161,7 @@ export async function rename(
 }
 
 export async function stage(source: Source, target: StoredObject, options: StageOptions): Promise<CompleteOperation> {
-  allowOnly(options, [...CONDITIONS, "contentType", "metadata", "storageClass", "encryption", "kmsKeyId"]);
+  allowOnly(options, [...CONDITIONS, "contentType", "metadata", "storageClass", "encryption", "kmsKeyId", "tags"]);
   const { ifMatch, ifNoneMatch } = options;
   const all = source.size === 0 ? [{ offset: 0, length: 0 }] : spans(source.size, partLength(source.size));
   if (all.length === 0) throw new CairnError("InvalidArgument", "the content must be a Blob, a File or a Source");

@@ -41,16 +41,19 @@ export class Client extends BlobClient {
     const target = StoredObject.at(this.store, url);
     const counter = new Counter(options);
     const attributes = new Attributes(options);
-    const upload = (file: string, key: string) =>
-      withFile(file, (source) => new Upload(source, target.with(key), counter, attributes).run());
+    const base = options.base ? StoredObject.at(this.store, options.base) : undefined;
+    const upload = (file: string, object: StoredObject, reused?: StoredObject) =>
+      withFile(file, (source) => new Upload(source, object, counter, attributes, reused).run());
     if (!(await statIfAny(path))?.isDirectory()) {
-      await upload(path, target.key === target.folder ? target.key + basename(path) : target.key);
+      const object = target.key === target.folder ? target.with(target.key + basename(path)) : target;
+      await upload(path, object, base?.counterpartOf(object));
       return counter.total;
     }
     const tasks: FileTask[] = [];
     for await (const { name, size, error } of filesBelow(path, counter)) {
       const file = join(path, name);
-      tasks.push({ name: file, size, run: () => (error ? Promise.reject(error) : upload(file, target.folder + name)) });
+      const run = () => upload(file, target.with(target.folder + name), base?.with(base.folder + name));
+      tasks.push({ name: file, size, run: error ? () => Promise.reject(error) : run });
     }
     return runAll(tasks, counter);
   }

@@ -83,6 +83,11 @@ export class StoredObject {
     return new StoredObject(this.store, this.bucket, key, this.versionId);
   }
 
+  /** Returns the object with the name of `other` if this is a folder, and else this object. */
+  counterpartOf(other: StoredObject): StoredObject {
+    return this.key === this.folder ? this.with(this.key + other.key.split("/").at(-1)) : this;
+  }
+
   /** Returns the header that lets a reader of this object use its chunks from an offset on. */
   asBase(offset = 0): Values {
     const version = this.versionId ? `&versionId=${percentEncoded(this.versionId)}` : "";
@@ -147,6 +152,12 @@ export class StoredObject {
     if (answer.status === 403 && !namesEncryption)
       counter.notice(`you may not read ${this.url} or see that it is absent, so it ${BLINDLY}`, BLINDLY);
     return {};
+  }
+
+  /** Returns the tags, or no tags if the user may not read them. */
+  async tags(): Promise<Fields> {
+    const answer = await this.store.send("GET", this.path, { query: { tagging: "" } });
+    return Object.fromEntries(answer.elements("Value").map((value, index) => [answer.elements("Key")[index], value]));
   }
 
   /** Reads a range, if the object still has this ETag. */

@@ -73,6 +73,7 @@ export class Store {
   constructor(
     readonly settings: Settings,
     readonly asOf?: string,
+    readonly allowIncomplete = false,
   ) {
     allowOnly(settings, ["endpoint", "credentials", "timeout", "maxAttempts", "fetch", "signal"]);
     if (!((settings.maxAttempts ?? 1) >= 1)) throw new CairnError("InvalidSettings", "max_attempts must be at least 1");
@@ -99,6 +100,7 @@ export class Store {
       throw new CairnError("InvalidRequest", "a client for a point in time can only read");
     }
     const plain = Object.fromEntries(given({ ...headers, "x-cairn-as-of": asOf }));
+    if (this.allowIncomplete && (asOf || query?.as_of)) plain["x-cairn-allow-incomplete"] = "true";
     const digest = await sha256(body ?? new Uint8Array());
     const maxAttempts = this.settings.maxAttempts ?? (hasAlternative ? FEW_ATTEMPTS : undefined);
     const start = performance.now();

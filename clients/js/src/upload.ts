@@ -4,6 +4,8 @@ import {
   type Fields,
   metadataIn,
   STORAGE_CLASS,
+  TAGGING,
+  taggingOf,
   withHash,
   withHashHeader,
   withTime,
@@ -33,6 +35,9 @@ import { batches, each } from "./workers.js";
 /** The chunks of one request, and those of each part of an object that has more. */
 export const chunkLimits = { object: 10_000, part: 1_000 };
 const BASE_CHUNKS_MAX = 100_000;
+/** For a content up to this length, the search for a base costs too much of what it can save. */
+const UNSEARCHED_MAX = 16 << 20;
+const UNUSABLE_BASE = "its base is not used, because the base is absent, encrypted or not readable";
 /** The store names first the chunks that the user cannot reach, and then those that it has lost. */
 const COMMIT_REPEATS = 2;
 /** A bad connection causes these refusals, so they only interrupt an upload. */
@@ -44,12 +49,15 @@ export const partLength = (size: number): number => Math.max(PART_LENGTH, Math.c
 export class Upload {
   #headers: Fields = {};
   #doneInChunks = 0;
+  /** The object whose chunks are reused, unless that is the old object. */
+  #reused?: StoredObject;
 
   constructor(
     private readonly source: Source,
     private readonly target: StoredObject,
     private readonly counter: Counter,
     private readonly attributes: Attributes,
+    private readonly namedBase?: StoredObject,
   ) {}
 
   async run(): Promise<void> {
@@ -136,6 +144,7 @@ export class Upload {
 
   async #keep(old: Fields): Promise<void> {
     await this.source.checkUnchanged?.();
+    if (this.#headers[TAGGING]) old[TAGGING] = taggingOf(await this.target.tags());
     if (!this.attributes.areThoseOf(old)) {
       const { store, path } = this.target;
       const source = { "x-amz-copy-source": encodedPath(path), "x-amz-copy-source-if-match": old.etag };
@@ -158,7 +167,7 @@ export class Upload {
   /** Uploads in chunks, or returns why S3 has to be used. After an interruption the leases stay, to resume. */
   async #tryChunks(listing: Listing, isFirst = true): Promise<string | undefined> {
     try {
-      await this.#inChunks(listing);
+      await this.#inChunks(await this.#chooseBase(listing));
       return undefined;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
@@ -175,6 +184,21 @@ export class Upload {
       this.counter.add({ bytes: -this.#doneInChunks });
       return isEncrypted ? "it is encrypted" : DENIED;
     }
+  }
+
+  /** Returns the chunks that are reused: those of the named base, of a sibling of a long content, or the old chunks. */
+  async #chooseBase(old: Listing): Promise<Listing> {
+    let base = this.namedBase;
+    if (!base && this.source.size > UNSEARCHED_MAX && old.chunks.length === 0) {
+      const call = { query: { sibling: Math.floor(this.source.size / 2) }, headers: this.target.asBase() };
+      const found = await this.target.store.send("GET", `/cas/objects${this.target.path}`, call);
+      const key = found.status === 200 && found.json<{ key: string | null }>().key;
+      if (key) base = this.target.with(key);
+    }
+    const listing = await base?.listing();
+    this.#reused = listing?.chunks.length ? base : undefined;
+    if (this.namedBase && !this.#reused) this.counter.notice(`${this.target.url}: ${UNUSABLE_BASE}`, UNUSABLE_BASE);
+    return (this.#reused && listing) ?? old;
   }
 
   get #lease(): Values {
@@ -246,7 +270,8 @@ export class Upload {
       if (isBlock && (await fits(this.source, piece))) fitting += piece.length;
       if (2 * fitting >= size) return step;
     }
-    this.counter.travelsWhole(this.target.url, "an S3 client wrote it, and too few of its blocks still fit");
+    if (!this.#reused)
+      this.counter.travelsWhole(this.target.url, "an S3 client wrote it, and too few of its blocks still fit");
     return undefined;
   }
 
@@ -273,7 +298,8 @@ export class Upload {
     if (pieces.length <= chunkLimits.object) {
       const metadata = metadataIn(await withHash(this.#headers, this.source));
       await this.source.checkUnchanged?.();
-      await this.#commit(old, pieces, {}, { content_type: this.#headers["content-type"], metadata });
+      const tags = this.#headers[TAGGING] && Object.fromEntries(new URLSearchParams(this.#headers[TAGGING]));
+      await this.#commit(old, pieces, {}, { content_type: this.#headers["content-type"], metadata, tags });
       return;
     }
     this.#headers = await withHashHeader(this.#headers, this.source);
@@ -282,11 +308,11 @@ export class Upload {
     await this.#endLeases();
   }
 
-  /** Names the old object. If it has too many chunks for a base, it selects those around a part. */
+  /** Names the reused object. If it has too many chunks for a base, it selects those around a part. */
   #base(old: Listing, part: number): Values {
     const index = Math.min(part * chunkLimits.part - BASE_CHUNKS_MAX / 2, old.chunks.length - BASE_CHUNKS_MAX);
     const first = old.chunks[Math.max(0, index)];
-    return first ? this.target.asBase(first.offset) : {};
+    return first ? (this.#reused ?? this.target).asBase(first.offset) : {};
   }
 
   async #put(digest: string, body: Bytes): Promise<void> {

@@ -19,11 +19,14 @@ type order struct {
 	Timeout                                                   time.Duration
 	AsOf                                                      *time.Time `json:"as_of"`
 
-	Metadata     map[string]string
-	Salt         string
-	Encryption   string
-	StorageClass string `json:"storage_class"`
-	KMSKeyID     string `json:"kms_key_id"`
+	AllowIncomplete bool `json:"allow_incomplete"`
+
+	Metadata, Tags map[string]string
+	Base           string
+	Salt           string
+	Encryption     string
+	StorageClass   string `json:"storage_class"`
+	KMSKeyID       string `json:"kms_key_id"`
 
 	To, Etag, Token string
 	IfMatch         string `json:"if_match"`
@@ -114,6 +117,9 @@ func call(o order) any {
 	if o.AsOf != nil {
 		client = client.AsOf(*o.AsOf)
 	}
+	if o.AllowIncomplete {
+		client = client.AllowIncomplete()
+	}
 	var total, seen cairnstore.Progress
 	see := func(progress cairnstore.Progress) { seen = progress }
 	switch o.Do {
@@ -135,6 +141,10 @@ func call(o order) any {
 		return must(client.Salt(ctx, o.URL, ""))
 	case "receipt":
 		return must(client.Receipt(ctx, o.URL, cairnstore.ReceiptOptions{}))
+	case "start":
+		return client.Changes(o.Bucket, "now", true).Position
+	case "count":
+		return must(client.Du(ctx, o.URL, cairnstore.Filter{})).Count
 	case "changes":
 		return changes(client.Changes(o.Bucket, o.After, false))
 	case "delete":
@@ -150,7 +160,7 @@ func call(o order) any {
 	case "upload":
 		total = must(client.Upload(ctx, o.Path, o.URL, cairnstore.UploadOptions{
 			ContentType: o.Type, Metadata: o.Metadata, StorageClass: o.StorageClass,
-			Encryption: o.Encryption, KMSKeyID: o.KMSKeyID, Progress: see,
+			Encryption: o.Encryption, KMSKeyID: o.KMSKeyID, Tags: o.Tags, Base: o.Base, Progress: see,
 		}))
 	case "download":
 		total = must(client.Download(ctx, o.URL, o.Path, cairnstore.DownloadOptions{VersionID: o.Version, Progress: see}))

@@ -27,7 +27,7 @@ async function call({ do: what, path, url, bucket, ...order }) {
     return (await withFile(path, check)).key;
   }
   const now = new Client({ timeout: 1000 * (order.timeout ?? 30) });
-  const client = order.as_of ? now.asOf(order.as_of) : now;
+  const client = order.as_of ? now.asOf(order.as_of, { allowIncomplete: order.allow_incomplete }) : now;
   if (what === "receipt") return client.receipt(url);
   if (what === "salt") return client.salt(url);
   if (what === "commit") return commit(client, bucket, path, order.etag, order.key);
@@ -53,6 +53,12 @@ async function call({ do: what, path, url, bucket, ...order }) {
     for await (const one of client.find(url, largest)) found.push([one.key, one.metadata]);
     return [found, sizes.bytes, Object.fromEntries(sizes.folders.map((one) => [one.prefix, one.count]))];
   }
+  if (what === "start") {
+    const changes = client.changes(bucket, { after: "now" });
+    await changes.ready;
+    return changes.position;
+  }
+  if (what === "count") return (await client.du(url)).count;
   if (what === "changes") {
     const [changes, keys] = [client.changes(bucket, { after: order.after, follow: false }), []];
     for await (const { key } of changes) if (key) keys.push(key);
@@ -65,7 +71,7 @@ async function call({ do: what, path, url, bucket, ...order }) {
   const seen = [];
   const options = { contentType: order.type, versionId: order.version, progress: (total) => seen.push(total) };
   const { metadata, encryption, storage_class: storageClass, kms_key_id: kmsKeyId } = order;
-  Object.assign(options, { metadata, encryption, storageClass, kmsKeyId });
+  Object.assign(options, { metadata, encryption, storageClass, kmsKeyId, tags: order.tags, base: order.base });
   const total = await (what === "upload" ? client.uploadPath(path, url, options) : client.downloadPath(url, path, options));
   assert.deepEqual(seen.at(-1), total);
   return total;

@@ -33,17 +33,21 @@ def call(order):
         return cairnstore.verify(order["receipt"], order["key"], order["path"], **options)["key"]
     client = cairnstore.Client(timeout=order.get("timeout", 30))
     if "as_of" in order:
-        client = client.as_of(order["as_of"])
+        client = client.as_of(order["as_of"], allow_incomplete=order.get("allow_incomplete", False))
     seen = [cairnstore.Progress()]
     if order["do"] == "upload":
         options = {name: order.get(name) for name in ["metadata", "storage_class", "encryption", "kms_key_id"]}
-        options["content_type"] = order.get("type")
+        options |= {"content_type": order.get("type"), "tags": order.get("tags"), "base": order.get("base")}
         total = client.upload(order["path"], order["url"], **options, progress=seen.append)
     elif order["do"] == "download":
         total = client.download(order["url"], order["path"], version_id=order.get("version"), progress=seen.append)
     elif order["do"] == "changes":
         changes = client.changes(order["bucket"], after=order.get("after"), follow=False)
         return {"keys": [change["key"] for change in changes if "key" in change], "position": changes.position}
+    elif order["do"] == "start":
+        return client.changes(order["bucket"], after="now").position
+    elif order["do"] == "count":
+        return client.du(order["url"])["count"]
     elif order["do"] == "find":
         filters = {"name": "*.JPG", "ignore_case": True, "min_size": 2, "tags": {"a z": "1+1", "aä": None}}
         found = client.find(order["url"], order="size", descending=True, limit=2, details=True, **filters)

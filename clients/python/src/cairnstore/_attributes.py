@@ -3,12 +3,14 @@
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from urllib.parse import quote, urlencode
 
 from ._errors import CairnError
 
 ENCRYPTION = "x-amz-server-side-encryption"
 KMS_KEY = f"{ENCRYPTION}-aws-kms-key-id"
 STORAGE_CLASS = "x-amz-storage-class"
+TAGGING = "x-amz-tagging"
 _METADATA = "x-amz-meta-"
 # The MD5 of the content in base64. rclone reads it if the ETag is not an MD5.
 _HASH = f"{_METADATA}md5chksum"
@@ -17,6 +19,11 @@ _METADATA_MAX = 2048
 _TIME = f"{_METADATA}mtime"
 _KEPT = {"cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"}
 _KEPT |= {STORAGE_CLASS, "x-amz-website-redirect-location"}
+
+
+def tagging_of(tags: Mapping[str, str] | None) -> str:
+    """Return the header for tags, which is equal for equal tags."""
+    return urlencode(sorted((tags or {}).items()), quote_via=quote)
 
 
 def metadata_in(headers: Mapping[str, str]) -> dict[str, str]:
@@ -93,7 +100,8 @@ class Attributes:
         names = {name for name in names if new.get(name) != old.get(name)}
         if old.get("content-type", "").endswith("/octet-stream"):
             names.discard("content-type")
-        return sorted(names - self.for_new_content(old).keys()) + ["tags"] * ("x-amz-tagging-count" in old)
+        loses_tags = "x-amz-tagging-count" in old and TAGGING not in new
+        return sorted(names - self.for_new_content(old).keys()) + ["tags"] * loses_tags
 
     def for_same_content(self, old: Mapping[str, str]) -> dict[str, str]:
         """Return the headers of a copy, which changes only what is asked for."""
@@ -103,4 +111,6 @@ class Attributes:
             if name in _KEPT or name == _HASH or (self.metadata is None and name.startswith(_METADATA))
         }
         headers = _within_limit(kept | self.for_new_content(old) | {"x-amz-metadata-directive": "REPLACE"})
+        if TAGGING in headers:
+            headers["x-amz-tagging-directive"] = "REPLACE"
         return with_time(headers, old.get(_TIME))

@@ -23,6 +23,14 @@ class Changes:
         self._store, self._bucket, self._follow = store, bucket, follow
         self._state, self._saved = state, saved
         self._ahead: deque[Json] = deque()
+        # A repeated request or a restarted program would take "now" for a later time, and skip the changes in between.
+        if self.position and self.position.lower() == "now":
+            self.position = self._page(wait=0)[-1]["position"]
+            self.save()
+
+    def _page(self, wait: int) -> list[Json]:
+        query = {"bucket": self._bucket, "after": self.position, "wait": str(wait)}
+        return [json.loads(line) for line in self._store.send("GET", "/v1/changes", query).success().body.splitlines()]
 
     def __iter__(self) -> "Changes":
         return self
@@ -39,15 +47,13 @@ class Changes:
             elif has_ended:
                 raise StopIteration
             else:
-                query = {"bucket": self._bucket, "after": self.position, "wait": str(_WAIT if self._follow else 0)}
-                body = self._store.send("GET", "/v1/changes", query).success().body
-                self._ahead.extend(json.loads(line) for line in body.splitlines())
+                self._ahead.extend(self._page(_WAIT if self._follow else 0))
                 # Only the page at the end of the log has no change.
                 has_ended = not self._follow and all(line["event"] == "Position" for line in self._ahead)
 
     def save(self) -> None:
         """Note in the state file that the last change is done. A loop that ends with `break` calls this."""
-        if self._state and self.position not in (None, "now", self._saved):
+        if self._state and self.position not in (None, self._saved):
             new = self._state.with_name(self._state.name + ".new")
             with new.open("w") as file:
                 print(self.position, file=file, flush=True)

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from . import _catalog, _commits, _files, _settings
-from ._attributes import ENCRYPTION, KMS_KEY, STORAGE_CLASS, Attributes
+from ._attributes import ENCRYPTION, KMS_KEY, STORAGE_CLASS, TAGGING, Attributes, tagging_of
 from ._batch import FileTask, run_all
 from ._changes import Changes
 from ._commits import CommitResult, Complete, Operation
@@ -46,11 +46,14 @@ class Client:
         self._store = Store(_settings.find(endpoint, session, timeout, ca_bundle, max_attempts))
         self.jobs = Jobs(self._store)
 
-    def as_of(self, when: datetime | str) -> "Client":
-        """Return a client that reads buckets with versioning as they were at a time."""
+    def as_of(self, when: datetime | str, *, allow_incomplete: bool = False) -> "Client":
+        """Return a client that reads buckets with versioning as they were at a time.
+
+        A read raises `IncompleteHistory` if a version may have been removed. `allow_incomplete` reads what is left.
+        """
         past = copy.copy(self)
         text = when if isinstance(when, str) else when.astimezone().isoformat(timespec="milliseconds")
-        past._store = replace(self._store, as_of=text)
+        past._store = replace(self._store, as_of=text, allow_incomplete=allow_incomplete)
         return past
 
     def upload(
@@ -63,6 +66,8 @@ class Client:
         storage_class: str | None = None,
         encryption: str | None = None,
         kms_key_id: str | None = None,
+        tags: Mapping[str, str] | None = None,
+        base: str | None = None,
         progress: Callable[[Progress], object] | None = None,
         notice: Callable[[str], object] | None = None,
     ) -> Progress:
@@ -70,18 +75,24 @@ class Client:
 
         An object with the same content is written only if an option changes it. `encryption` is `AES256` or `aws:kms`,
         by default that of the old object. `notice` gets the warnings that otherwise go to the logger `cairnstore`.
+        `base` is the URL of an object whose chunks are reused, or of a folder whose objects have the same names.
         """
         source = Path(path)
         target = Object.at(self._store, url)
         counter = Counter(progress, notice)
-        headers = {"content-type": content_type, STORAGE_CLASS: storage_class}
+        named = Object.at(self._store, base) if base else None
+        headers = {"content-type": content_type, STORAGE_CLASS: storage_class, TAGGING: tagging_of(tags)}
         attributes = Attributes.of(headers | {ENCRYPTION: encryption, KMS_KEY: kms_key_id}, metadata)
 
         def step(file: Path, key: str) -> None:
+            reused = named
+            if named and (source.is_dir() or named.key == named.folder):
+                name = key.removeprefix(target.folder) if source.is_dir() else key.rpartition("/")[2]
+                reused = replace(named, key=named.folder + name)
             with _files.open_regular(file) as content:
                 upload = Upload(content, replace(target, key=key), attributes, counter)
                 upload.describe_file(file.name)
-                upload.run()
+                upload.run(reused)
 
         if not source.is_dir():
             step(source, target.key + source.name if target.key == target.folder else target.key)
@@ -170,9 +181,10 @@ class Client:
         storage_class: str | None = None,
         encryption: str | None = None,
         kms_key_id: str | None = None,
+        tags: Mapping[str, str] | None = None,
     ) -> Complete:
         """Upload bytes, or the file at a path, and return the operation with which `commit` makes them an object."""
-        headers = {"content-type": content_type, STORAGE_CLASS: storage_class}
+        headers = {"content-type": content_type, STORAGE_CLASS: storage_class, TAGGING: tagging_of(tags)}
         attributes = Attributes.of(headers | {ENCRYPTION: encryption, KMS_KEY: kms_key_id}, metadata)
         staged = _commits.stage(content, Object.at(self._store, url), attributes.for_new_content({}))
         return replace(staged, if_match=if_match, if_none_match=if_none_match)
@@ -218,7 +230,7 @@ class Client:
     ) -> Changes:
         """Iterate over the changes after a position, after `"now"`, or after the position in the file `state`.
 
-        Without `follow`, the iterator ends at the end of the log.
+        `"now"` is the time of this call. Without `follow`, the iterator ends at the end of the log.
         """
         return Changes(self._store, bucket, after, follow, Path(state) if state else None)
 

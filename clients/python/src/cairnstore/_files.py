@@ -56,7 +56,7 @@ def contained(folder: str, path: str) -> str:
 def open_regular(path: Path) -> IO[bytes]:
     # Opening a pipe would wait for a writer.
     if not stat.S_ISREG(path.stat().st_mode):
-        raise CairnError("InvalidArgument", f"{path}: it is neither a file nor a folder")
+        raise CairnError("InvalidArgument", f"{path} is not a regular file")
     return path.open("rb")
 
 

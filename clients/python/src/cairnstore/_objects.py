@@ -136,6 +136,11 @@ class Object:
             notice(f"you may not read {self.url} or see that it is absent, so it {_BLINDLY}", _BLINDLY)
         return {}
 
+    def tags(self) -> dict[str, str]:
+        """Return the tags, or no tags if the user may not read them."""
+        tags = self.store.send("GET", self.path, {"tagging": ""}).xml().iterfind("{*}TagSet/{*}Tag")
+        return {tag.findtext("{*}Key", ""): tag.findtext("{*}Value", "") for tag in tags}
+
     def copy_from(self, source: "Object", etag: str, headers: Mapping[str, str]) -> None:
         name = quote(source.path) + (f"?versionId={quote(source.version_id)}" if source.version_id else "")
         headers = {**headers, "x-amz-copy-source": name, "x-amz-copy-source-if-match": etag}

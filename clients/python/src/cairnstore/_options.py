@@ -2,8 +2,9 @@
 
 from collections.abc import Mapping
 from typing import Any
+from urllib.parse import parse_qsl
 
-from ._attributes import ENCRYPTION, KMS_KEY, STORAGE_CLASS, Attributes
+from ._attributes import ENCRYPTION, KMS_KEY, STORAGE_CLASS, TAGGING, Attributes, tagging_of
 from ._errors import CairnError
 
 _HEADERS = {
@@ -18,7 +19,9 @@ _HEADERS = {
 }
 # Listings are never cached, which fulfils every demand on their age.
 _FULFILLED = {"refresh", "use_listings_cache", "listings_expiry_time", "max_paths"}
-_SWITCHED_OFF = {"anon", "asynchronous", "requester_pays", "version_aware", "versions"}
+# Zarr asks for asynchronous calls, and wraps a file system that has none. Dask names a cache to tune its reads.
+_FULFILLED |= {"asynchronous", "default_cache"}
+_SWITCHED_OFF = {"anon", "requester_pays", "version_aware", "versions"}
 
 
 def refuse(options: Mapping[str, Any]) -> None:
@@ -40,6 +43,7 @@ def attributes(defaults: Mapping[str, Any], options: Mapping[str, Any]) -> Attri
     """Return what the options of a call, and those of its file system, say about a new object."""
     given = {**defaults, **(options.get("s3_additional_kwargs") or {}), **options, "s3_additional_kwargs": None}
     headers = {header: given.pop(name, None) for name, header in _HEADERS.items()}
+    headers[TAGGING] = tagging_of(dict(parse_qsl(given.pop("Tagging", None) or "", keep_blank_values=True)))
     metadata = given.pop("Metadata", None)
     refuse(given)
     try:

@@ -104,11 +104,12 @@ def _header_text(value: str) -> str:
 class Store:
     settings: Settings
     as_of: str | None = None
+    allow_incomplete: bool = False
     # A process must not use the connections of its parent.
     _pools: dict[int, urllib3.PoolManager] = field(default_factory=dict, repr=False)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Store, (self.settings, self.as_of)
+        return Store, (self.settings, self.as_of, self.allow_incomplete)
 
     def _pool(self) -> urllib3.HTTPConnectionPool:
         if os.getpid() not in self._pools:
@@ -137,6 +138,8 @@ class Store:
             if method not in ("GET", "HEAD"):
                 raise CairnError("InvalidRequest", "a client for a point in time can only read")
             headers["x-cairn-as-of"] = self.as_of
+        if self.allow_incomplete and ("x-cairn-as-of" in headers or "as_of" in given):
+            headers["x-cairn-allow-incomplete"] = "true"
         silence = self.settings.timeout + float(given.get("wait", 0))
         max_attempts = self.settings.max_attempts or (FEW_ATTEMPTS if has_alternative else None)
         start = time.monotonic()

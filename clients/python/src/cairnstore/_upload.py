@@ -3,15 +3,17 @@
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from typing import IO
+from urllib.parse import parse_qsl
 
 from . import _content_types, cutting
-from ._attributes import ENCRYPTION, Attributes, metadata_in, with_hash, with_time
+from ._attributes import ENCRYPTION, TAGGING, Attributes, metadata_in, tagging_of, with_hash, with_time
 from ._comparison import PART_MIN, fits, is_equal, likely_part_lengths, md5_of
 from ._errors import CairnError
 from ._files import Shared, check_unchanged, sha256, status_before_upload
 from ._multipart import begin_upload, send_parts
-from ._objects import DENIED, PART_LENGTH, Object
+from ._objects import DENIED, PART_LENGTH, Listing, Object
 from ._progress import Counter
 from ._retries import PASSING
 from ._store import Json, Query
@@ -20,6 +22,9 @@ from ._workers import each
 OBJECT_CHUNKS_MAX = 10_000
 PART_CHUNKS = 1_000
 _BASE_CHUNKS_MAX = 100_000
+# For a file up to this length, the search for a base costs too much of what it can save.
+_UNSEARCHED_MAX = 16 << 20
+_UNUSABLE_BASE = "its base is not used, because the base is absent, encrypted or not readable"
 # The store names first the chunks that the user cannot reach, and then those that it has lost.
 _COMMIT_REPEATS = 2
 # A bad connection causes these refusals, so they only interrupt an upload.
@@ -65,12 +70,12 @@ class Upload:
         if seconds >= 0:
             self._headers = with_time(self._headers, f"{seconds}.{nanoseconds:09}")
 
-    def run(self) -> None:
+    def run(self, base: Object | None = None) -> None:
         try:
             if not self._conditions and self._is_stored():
                 self._keep()
             else:
-                self._write()
+                self._write(base)
                 if lost := ", ".join(self._attributes.lost(self._old, self._headers)):
                     self._counter.notice(f"{self._target.url}: the new content does not inherit {lost}")
         except CairnError as error:
@@ -94,15 +99,16 @@ class Upload:
 
     def _keep(self) -> None:
         self._check_unchanged()
-        if not self._attributes.are_those_of(self._old):
+        tags = {TAGGING: tagging_of(self._target.tags())} if TAGGING in self._headers else {}
+        if not self._attributes.are_those_of({**self._old, **tags}):
             hold = {name: value for name, value in self._old.items() if name == "x-amz-object-lock-legal-hold"}
             self._target.copy_from(self._target, self._old["etag"], self._attributes.for_same_content(self._old) | hold)
         self._counter.add(done=self._size)
 
-    def _write(self) -> None:
+    def _write(self, base: Object | None) -> None:
         if self._size <= cutting.CHUNK_MIN:
             self._at_once()
-        elif obstacle := self._obstacle() or self._try_chunks():
+        elif obstacle := self._obstacle() or self._try_chunks(base):
             if self._size > PART_LENGTH:
                 if obstacle != "it is encrypted":
                     self._add_hash()
@@ -111,8 +117,9 @@ class Upload:
                 self._at_once()
             self._counter.travels_whole(self._target.url, obstacle)
 
-    def _try_chunks(self, is_first: bool = True) -> str | None:
+    def _try_chunks(self, base: Object | None, is_first: bool = True) -> str | None:
         """Upload in chunks, or return why S3 has to be used. After an interruption the leases stay, to resume."""
+        self._reused, self._reusable = self._choose_base(base)
         try:
             self._in_chunks()
         except CairnError as error:
@@ -123,13 +130,27 @@ class Upload:
                 # The chunks of an interrupted upload of another content may have filled the quota.
                 self._counter.add(done=-self._done_in_chunks)
                 self._done_in_chunks = 0
-                return self._try_chunks(is_first=False)
+                return self._try_chunks(base, is_first=False)
             is_encrypted = error.code == "InvalidRequest" and not self._listing.accepts_chunks
             if error.code != "AccessDenied" and not is_encrypted:
                 raise
             self._counter.add(done=-self._done_in_chunks)
             return "it is encrypted" if is_encrypted else DENIED
         return None
+
+    def _choose_base(self, named: Object | None) -> tuple[Object, Listing]:
+        """Return the object whose chunks are reused: the named base, a sibling of a long file, or the old object."""
+        base = named
+        if not named and self._size > _UNSEARCHED_MAX and not self._listing.chunks:
+            # A refusal has no key, so the whole file is sent.
+            query = {"sibling": self._size // 2}
+            found = self._store.send("GET", f"/cas/objects{self._target.path}", query, self._target.as_base())
+            base = replace(self._target, key=key) if (key := found.json().get("key")) else None
+        if base and (listing := base.listing()).chunks:
+            return base, listing
+        if named:
+            self._counter.notice(f"{self._target.url}: {_UNUSABLE_BASE}", _UNUSABLE_BASE)
+        return self._target, self._listing
 
     def _end_leases(self) -> None:
         # Leases also end with their time, so a failure does not matter.
@@ -142,7 +163,7 @@ class Upload:
         # A user who may not list the bucket gets 403 for a new key too.
         if not self._listing.accepts_chunks and self._listing.status != 403:
             return self._listing.obstacle
-        if others := sorted(self._attributes.headers.keys() - {"content-type"}):
+        if others := sorted(self._attributes.headers.keys() - {"content-type", TAGGING}):
             return f"the chunk API cannot set {others[0]}"
         return None
 
@@ -217,7 +238,7 @@ class Upload:
 
         All borders are kept then. With a mix of old and new ones, nobody could compare the file with its receipt.
         """
-        old = self._listing.chunks
+        old = self._reusable.chunks
         if not old or (step := int(old[0]["length"])) < PART_MIN:
             return None
         count = -(-self._size // step)
@@ -226,7 +247,8 @@ class Upload:
         whole = (piece for piece in aligned if piece["length"] == min(step, self._size - piece["offset"]))
         if 2 * sum(piece["length"] for piece in whole if fits(self._shared, piece)) >= self._size:
             return step
-        self._counter.travels_whole(self._target.url, "an S3 client wrote it, and too few of its blocks still fit")
+        if self._reused is self._target:
+            self._counter.travels_whole(self._target.url, "an S3 client wrote it, and too few of its blocks still fit")
         return None
 
     def _chunks(self) -> Iterator[bytes]:
@@ -237,7 +259,7 @@ class Upload:
 
     def _send_missing(self) -> list[Json]:
         """Cut the file, and upload the chunks that the account lacks."""
-        known, lock = {piece["sha256"] for piece in self._listing.chunks}, threading.Lock()
+        known, lock = {piece["sha256"] for piece in self._reusable.chunks}, threading.Lock()
 
         def send(chunk: bytes) -> Json:
             digest = sha256(chunk)
@@ -262,10 +284,10 @@ class Upload:
         return bool(answer.success().json()["missing"])
 
     def _base(self, part: int) -> dict[str, str]:
-        """Name the old object. If it has too many chunks for a base, select those around a part."""
-        old = self._listing.chunks
+        """Name the reused object. If it has too many chunks for a base, select those around a part."""
+        old = self._reusable.chunks
         first = max(0, min(part * PART_CHUNKS - _BASE_CHUNKS_MAX // 2, len(old) - _BASE_CHUNKS_MAX))
-        return self._target.as_base(old[first]["offset"]) if old else {}
+        return self._reused.as_base(old[first]["offset"]) if old else {}
 
     def _put(self, digest: str, chunk: bytes) -> None:
         self._store.send("PUT", f"/cas/chunks/{digest}", None, self._lease, chunk).success()
@@ -279,6 +301,8 @@ class Upload:
         headers = self._lease | self._base(int(query.get("partNumber") or 0))
         if "partNumber" not in query:
             document |= {"content_type": self._headers.get("content-type"), "metadata": metadata_in(self._headers)}
+            if tags := self._headers.get(TAGGING):
+                document["tags"] = dict(parse_qsl(tags, keep_blank_values=True))
             headers |= self._conditions
         answer = self._store.submit(path, document, query, headers)
         for _ in range(_COMMIT_REPEATS):

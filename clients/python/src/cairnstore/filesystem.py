@@ -143,6 +143,7 @@ class CairnFileSystem(AbstractFileSystem):
         secret: str | None = None,
         token: str | None = None,
         as_of: datetime | str | None = None,
+        allow_incomplete: bool = False,
         profile: str | None = None,
         ca_bundle: str | None = None,
         timeout: float = 30,
@@ -161,11 +162,13 @@ class CairnFileSystem(AbstractFileSystem):
         _options.refuse(others | options)
         if bool(key) != bool(secret) or (token and not key):
             raise ValueError("key and secret belong together, and a token needs both")
+        if allow_incomplete and not as_of:
+            raise ValueError("allow_incomplete needs as_of")
         self._defaults = dict(s3_additional_kwargs or {})
         self._attributes({})
         session = boto3.Session(key, secret, token, region, profile_name=profile)
         client = Client(endpoint, session=session, timeout=timeout, ca_bundle=ca_bundle, max_attempts=max_attempts)
-        self.client = client.as_of(as_of) if as_of else client
+        self.client = client.as_of(as_of, allow_incomplete=allow_incomplete) if as_of else client
         self._store = self.client._store
         self._noticed: set[str] = set()
 
@@ -204,7 +207,8 @@ class CairnFileSystem(AbstractFileSystem):
             if answer.status == 404:
                 self._object(path, version_id).confirm(answer)
                 return None
-            headers = answer.success().headers
+            # Only the response to a GET names the period of an incomplete history.
+            headers = (self._object(path, version_id).head() if answer.status == 410 else answer.success()).headers
         mtime = int(parsedate_to_datetime(headers["last-modified"]).timestamp())
         return TreeEntry(path, int(headers["content-length"]), headers["etag"].strip('"'), mtime)
 
