@@ -51,6 +51,7 @@ mod checks;
 mod joins;
 mod repair;
 mod replica;
+mod settling;
 mod stamps;
 mod stop_check;
 
@@ -133,6 +134,8 @@ pub struct Metadata {
     clock_watch: Mutex<Option<ClockWatch>>,
     /// Locked while entries bring the time of an idle store up to date.
     passing_idle_time: tokio::sync::Mutex<()>,
+    /// Locked while an entry makes the answers for a point in time final.
+    settling: tokio::sync::Mutex<()>,
     salts: Salts,
     calls: Sessions,
     reports: Reports,
@@ -174,6 +177,7 @@ impl Metadata {
             clock,
             clock_watch: Mutex::default(),
             passing_idle_time: tokio::sync::Mutex::default(),
+            settling: tokio::sync::Mutex::default(),
             calls: Sessions::default(),
             backups: Backups::default(),
             audited: Mutex::default(),
@@ -555,7 +559,10 @@ impl MetadataService for Metadata {
             let answer = Some(Kind::MasterKey(answer));
             return Ok(Answer { answer });
         }
-        let view = self.view_for(query.query.as_ref()).await?;
+        let mut view = self.view_for(query.query.as_ref()).await?;
+        if let Some(time_ms) = query.query.as_ref().and_then(settling::time_of) {
+            view = Box::pin(self.settled_view(view, time_ms)).await?;
+        }
         if let Some(Asked::GetBackup(query)) = query.query {
             // The snapshot is written after this read, so it has everything that was acknowledged before the query.
             drop(view);

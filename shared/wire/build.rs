@@ -17,6 +17,9 @@ fn main() {
         .bytes(["."])
         // Every answer is moved through several functions, and these would be three times as large as the others.
         .boxed(".cairn.metadata.v1.FoundAnswer.object")
+        .boxed(".cairn.metadata.v1.FoundAnswer.incomplete")
+        .boxed(".cairn.metadata.v1.ListAnswer.incomplete")
+        .boxed(".cairn.metadata.v1.CatalogAnswer.incomplete")
         .boxed(".cairn.metadata.v1.ObjectAnswer.object")
         .boxed(".cairn.metadata.v1.Reply.commit")
         .boxed(".cairn.metadata.v1.Conditions.if_unchanged")

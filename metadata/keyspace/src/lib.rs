@@ -26,6 +26,7 @@ pub mod due_chunk;
 mod encoding;
 pub mod encryption_key;
 mod fields;
+pub mod history_gap;
 pub mod job;
 pub mod lease;
 pub mod manifest;

@@ -58,8 +58,10 @@ mod disk_removal;
 mod disk_states;
 pub(crate) mod encryption_keys;
 mod errors;
+mod expired_records;
 mod garbage;
 pub(crate) mod generation;
+pub(crate) mod history_gaps;
 pub(crate) mod imports;
 mod jobs;
 pub(crate) mod join_tokens;
@@ -412,6 +414,7 @@ fn carry_out(
         Command::PutSiteOptions(command) => sites::put_options(txn, context, command),
         Command::CreateBucketSnapshot(command) => bucket_snapshots::create(txn, context, command),
         Command::DeleteBucketSnapshot(command) => bucket_snapshots::delete(txn, context, command),
+        Command::SeedHistory(_) => history_gaps::seed(txn),
         Command::IndexChunks(_) => chunk_index::add_next(txn, context),
         Command::RecordMoves(command) => moves::record(txn, command),
         Command::RecordChecks(command) => checks::record(txn, context, &command),

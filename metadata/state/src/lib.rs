@@ -13,6 +13,7 @@
 
 pub mod apply;
 pub mod audit;
+mod history_gaps;
 pub mod query;
 mod sites;
 // The unit tests include the source of their helpers. As a dependency, the helpers would use a second copy of this crate.

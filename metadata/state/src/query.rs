@@ -19,6 +19,7 @@ use crate::keyspace::bucket::{BucketSettingKey, BucketSettingRow};
 use crate::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow, CountersKey};
 use crate::keyspace::due_chunk::DueTotalKey;
+use crate::keyspace::history_gap::HistorySeedKey;
 use crate::keyspace::master_key::{MasterKeyKey, MasterKeyRow};
 use crate::keyspace::missing::RepairKey;
 use crate::keyspace::session::SessionKey;
@@ -37,7 +38,9 @@ mod cursor;
 mod disk_counters;
 mod due;
 mod encryption_keys;
+pub(crate) mod expired_records;
 mod garbage;
+mod history_gaps;
 mod jobs;
 mod leases;
 mod listing;
@@ -294,12 +297,26 @@ pub fn changes_to_trim(view: &dyn View) -> Result<Option<Bytes>, ApplyError> {
     changes::to_trim(&Rows(view))
 }
 
-/// The encoded keys of the next expired tokens of commits, after such a key.
+/// Whether the change log has removals from before feature level 28 that reads of the past do not know yet.
+///
+/// # Errors
+/// The store fails, or a row cannot be read.
+pub fn is_seeding_history(view: &dyn View) -> Result<bool, ApplyError> {
+    let seed = Rows(view).get(&HistorySeedKey)?;
+    Ok(seed.is_some_and(|seed| seed.is_pending()))
+}
+
+/// The encoded keys of the next expired tokens of commits, or else of other expired rows. `after` is the last deleted key.
 ///
 /// # Errors
 /// The store fails, or a row cannot be read.
 pub fn expired_tokens(view: &dyn View, after: Option<&[u8]>) -> Result<Vec<Bytes>, ApplyError> {
-    commit_tokens::expired(&Rows(view), after)
+    let tokens = commit_tokens::expired(&Rows(view), after)?;
+    if tokens.is_empty() {
+        expired_records::next(&Rows(view), after)
+    } else {
+        Ok(tokens)
+    }
 }
 
 /// The ID of an encryption key that is due for deletion.

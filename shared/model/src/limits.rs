@@ -244,7 +244,7 @@ pub const CONSOLE_CONNECTIONS_MAX: usize = 256;
 pub const CONSOLE_SIGN_OUTS_MAX: usize = 150;
 /// Maximum length of a document that the web console passes to the JSON API.
 pub const CONSOLE_DOCUMENT_LEN_MAX: usize = 1 << 20;
-/// Buckets that have their own series in a traffic metric of a gateway.
+/// Buckets or accounts that have their own series in a traffic metric of a gateway.
 pub const TRAFFIC_SERIES_MAX: usize = 1_000;
 
 /// Maximum length of an object: 10,000 parts of 5 GiB. AWS calls this 50 TB.
@@ -293,6 +293,10 @@ pub const CATALOG_RESTARTS_MAX: u32 = 64;
 pub const BUCKET_SNAPSHOTS_MAX: u32 = 1_000;
 /// Maximum length of the names of a bucket and of its snapshot together. Their alias must be a valid bucket name.
 pub const BUCKET_SNAPSHOT_NAMES_LEN_MAX: usize = 53;
+/// How far the time of a read of the past may be ahead of the server's clock.
+pub const AS_OF_AHEAD_MS_MAX: u64 = 2_000;
+/// How long a read of the past waits for its time. A time without a fraction means the end of its second.
+pub const AS_OF_WAIT_MS_MAX: u64 = AS_OF_AHEAD_MS_MAX + 1_000;
 /// Snapshot schedules of a bucket.
 pub const BUCKET_SNAPSHOT_SCHEDULES_MAX: usize = 16;
 /// Maximum length of the name of a snapshot schedule.

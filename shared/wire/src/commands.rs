@@ -278,6 +278,7 @@ commands! {
     PutSiteOptions       10    Deletes              Gateway Bucket  Wanted     [origin]
     CreateBucketSnapshot 16    Rows                 Gateway Bucket  (snapshot) [origin]
     DeleteBucketSnapshot 16    Deletes              Gateway Bucket  Background [origin]
+    SeedHistory          28    Deletes              Leader  Bucket  Background []
     IndexChunks          12    Rows                 Leader  Bucket  Background []
     RecordMoves          12    Deletes              Leader  Cluster Background []
     RecordChecks         15    Deletes              Leader  Cluster Background []

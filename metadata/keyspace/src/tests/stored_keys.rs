@@ -22,6 +22,7 @@ use crate::deletion::*;
 use crate::disk_counter::*;
 use crate::due_chunk::*;
 use crate::encryption_key::*;
+use crate::history_gap::*;
 use crate::job::*;
 use crate::lease::*;
 use crate::manifest::*;
@@ -178,6 +179,11 @@ fn objects() -> Vec<String> {
             hour: 0x0102_0304_0506_0708,
             token: counting(0x10),
         }),
+        line(&HistoryGapsKey {
+            bucket: 0x0102_0304_0506_0708,
+            slot: 0x0202_0304,
+        }),
+        line(&HistorySeedKey),
         line(&ManifestKey(counting(0x10))),
         line(&PageKey {
             manifest: counting(0x10),

@@ -1,6 +1,6 @@
 //! Creates and deletes buckets.
 
-use cairn_model::format_version::LEVEL_OF_DECLARED_BUCKETS;
+use cairn_model::format_version::{LEVEL_OF_DECLARED_BUCKETS, LEVEL_OF_SAFE_DEFAULTS};
 use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::{
     Bucket, ChangeEvent, CreateBucket, DeleteBucket, ForgetBucket, Refusal, Reply, Versioning,
@@ -41,6 +41,9 @@ pub(super) fn create(
     }
     let mut bucket = reserve(txn, context, command.name, command.owner)?;
     bucket.location = command.location;
+    if context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+        bucket.fork_job = command.fork_job;
+    }
     let by_default = hooks::before_bucket_creation(txn, context, &mut bucket, command.is_local)?;
     if settings::exist(context) {
         bucket.settings = settings::begin_with(txn, context, bucket.id, command.settings)?;
@@ -130,7 +133,7 @@ pub(super) fn delete(
         let bucket = require(txn, id)?;
         hooks::on_bucket(txn, context, BucketEvent::DeletionAdmitted(&bucket))?;
         let stamp = changes::stamp(txn, context);
-        note_deletion(txn, &bucket, stamp)?;
+        note_deletion(txn, context, &bucket, stamp)?;
         hooks::on_bucket(txn, context, BucketEvent::Deleting(&bucket, stamp))?;
         let record = changes::of_bucket(ChangeEvent::BucketDeleted, &bucket);
         changes::log_stamped(txn, context, stamp, record, command.origin.as_ref())?;
@@ -166,6 +169,7 @@ pub(crate) fn remove(
         txn.put(&DeadBucketKey(id), &Present {});
     }
     settings::delete_all(txn, id)?;
+    super::history_gaps::remove_all(txn, id)?;
     replication::remove_all(txn, id)?;
     if !hooks::release_bucket_name(txn, context, id)? {
         txn.delete(&BucketNameKey(name.to_owned()));
@@ -180,6 +184,7 @@ pub(crate) fn remove(
 /// Leaves the stamp of the deletion with the owner of the bucket.
 fn note_deletion(
     txn: &mut Transaction<'_>,
+    context: &Context,
     bucket: &Bucket,
     stamp: Option<RowVersion>,
 ) -> Result<(), Stop> {
@@ -189,7 +194,7 @@ fn note_deletion(
         return Ok(());
     };
     let deleted = (deletion::BUCKET, bucket.name.clone());
-    stamps::note_deletion(txn, (&bucket.owner, &mut account), deleted, stamp)?;
+    stamps::note_deletion(txn, context, (&bucket.owner, &mut account), deleted, stamp)?;
     txn.put(&key, &account);
     Ok(())
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cairn_model::format_version::{
     FEATURE_LEVEL, LEVEL_OF_GATEWAYS, LEVEL_OF_GROWTH, LEVEL_OF_ISOLATION, LEVEL_OF_ORGANISATIONS,
-    LEVEL_OF_STAMPS,
+    LEVEL_OF_SAFE_DEFAULTS, LEVEL_OF_STAMPS,
 };
 use cairn_model::{Coding, TimedVersion, limits};
 use cairn_wire::metadata::{
@@ -204,6 +204,9 @@ pub(super) fn raise_level(
         }
         if !row.has_level(LEVEL_OF_ORGANISATIONS) && level >= LEVEL_OF_ORGANISATIONS {
             row.uncounted_uploads_from = super::open_uploads::first_uncounted(txn)?;
+        }
+        if !row.has_level(LEVEL_OF_SAFE_DEFAULTS) && level >= LEVEL_OF_SAFE_DEFAULTS {
+            super::history_gaps::begin_seeding(txn, context)?;
         }
         let learns_classes = !row.has_level(LEVEL_OF_ISOLATION) && level >= LEVEL_OF_ISOLATION;
         row.level = level;

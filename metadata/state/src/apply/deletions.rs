@@ -123,7 +123,7 @@ pub(super) fn delete_one(
         txn.delete(&objects::newest(bucket.id, key));
         usage.objects -= 1;
     }
-    succession.carry_out(txn, bucket, key, &mut usage)?;
+    succession.carry_out(txn, context, bucket, key, &mut usage)?;
     let mut outcome = DeleteOutcome {
         refusal: Refusal::None.into(),
         existed,

@@ -298,7 +298,7 @@ pub(super) fn replace(
         succession = succession.leaking();
     }
     let stamps = hooks::on_replacement(txn, context, bucket, key, &succession)?;
-    succession.carry_out(txn, bucket, key, &mut usage)?;
+    succession.carry_out(txn, context, bucket, key, &mut usage)?;
     let new = txn.next_version();
     let version = Bytes::copy_from_slice(&new.to_bytes());
     let content = store_inline(txn, new, row.content);

@@ -14,6 +14,7 @@ use cairn_model::{RowVersion, TimedVersion};
 use cairn_store::{Batch, BatchOverlay, Change, Row, StoreError, View, prefix_end};
 
 use super::ApplyError;
+use super::history_gaps::LastRemoval;
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow, CountersKey, CountersRow};
@@ -56,6 +57,7 @@ pub(crate) struct Transaction<'a> {
     pub(crate) logged: Option<RowVersion>,
     /// The snapshots that the command has read last. It can delete many versions of one bucket.
     pub(crate) borders: Option<BucketSnapshotBorders>,
+    pub(super) last_removal: Option<LastRemoval>,
 }
 
 /// What the row versions of an entry consist of, besides their ordinals.
@@ -104,6 +106,7 @@ impl<'a> Transaction<'a> {
             ordinal: 0,
             logged: None,
             borders: None,
+            last_removal: None,
         };
         txn.counters = txn.get(&CountersKey)?.unwrap_or_default();
         txn.counters_stored = txn.counters;
@@ -187,10 +190,7 @@ impl<'a> Transaction<'a> {
         bounds: (Bound<Vec<u8>>, Bound<Vec<u8>>),
         limit: usize,
     ) -> Result<Vec<(K, K::Row)>, ApplyError> {
-        let mut changed = Batch::default();
-        for layer in [&self.past, &self.kept, &self.open] {
-            changed.changes.extend(layer.range(bounds.clone()).map(own));
-        }
+        let changed = self.changes_within(&bounds);
         let (from, end) = &bounds;
         let view = BatchOverlay::new(self.view, &changed);
         let rows = view.scan(
@@ -202,6 +202,30 @@ impl<'a> Transaction<'a> {
             Ok((K::decode(&key)?, K::decode_row(&value)?))
         };
         rows.take(limit).map(decode).collect()
+    }
+
+    /// The last row of one kind between two bounds.
+    pub(crate) fn last_in_range<K: KeyKind>(
+        &self,
+        bounds: (Bound<Vec<u8>>, Bound<Vec<u8>>),
+    ) -> Result<Option<K::Row>, ApplyError> {
+        let changed = self.changes_within(&bounds);
+        let (from, end) = &bounds;
+        let view = BatchOverlay::new(self.view, &changed);
+        let mut rows = view.scan_back(
+            from.as_ref().map(Vec::as_slice),
+            end.as_ref().map(Vec::as_slice),
+        );
+        let last = rows.next().transpose()?;
+        Ok(last.map(|(_, value)| K::decode_row(&value)).transpose()?)
+    }
+
+    fn changes_within(&self, bounds: &(Bound<Vec<u8>>, Bound<Vec<u8>>)) -> Batch {
+        let mut changed = Batch::default();
+        for layer in [&self.past, &self.kept, &self.open] {
+            changed.changes.extend(layer.range(bounds.clone()).map(own));
+        }
+        changed
     }
 
     /// The number of rows of one kind that the command has changed.
@@ -320,6 +344,7 @@ impl<'a> Transaction<'a> {
         }
         self.logged = None;
         self.borders = None;
+        self.last_removal = None;
         self.counters = self.counters_kept;
     }
 

@@ -26,8 +26,8 @@ use cairn_wire::metadata::{
 use super::stamps::Part;
 use super::usage::Delta;
 use super::{
-    ApplyError, Context, Stop, Transaction, bucket_snapshots, buckets, changes, locks, malformed,
-    objects, refuse, replication, settings, stamps, usage,
+    ApplyError, Context, Stop, Transaction, bucket_snapshots, buckets, changes, history_gaps,
+    locks, malformed, objects, refuse, replication, settings, stamps, usage,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::object::ObjectRow;
@@ -217,10 +217,12 @@ impl Found {
     fn release(
         &self,
         txn: &mut Transaction<'_>,
+        context: &Context,
         bucket: &Bucket,
         key: &[u8],
         usage: &mut Delta,
     ) -> Result<(), Stop> {
+        history_gaps::note_removal(txn, context, bucket, key, &self.row)?;
         usage.remove(&self.row);
         if !self.is_newest {
             txn.delete(&older_key(bucket.id, key, &self.row)?);
@@ -294,12 +296,13 @@ impl Succession {
     pub(super) fn carry_out(
         self,
         txn: &mut Transaction<'_>,
+        context: &Context,
         bucket: &Bucket,
         key: &[u8],
         usage: &mut Delta,
     ) -> Result<(), Stop> {
         for found in self.lost.into_iter().chain(self.losers) {
-            found.release(txn, bucket, key, usage)?;
+            found.release(txn, context, bucket, key, usage)?;
         }
         match &self.kept {
             Some(row) => put_older(txn, bucket.id, key, row),
@@ -398,7 +401,7 @@ pub(crate) fn remove(
 ) -> Result<(), Stop> {
     let behind = Bound::Excluded(older_key(bucket.id, key, &found.row)?.encode());
     let (is_newest, is_marker) = (found.is_newest, found.row.delete_marker);
-    found.release(txn, bucket, key, &mut deletion.usage)?;
+    found.release(txn, context, bucket, key, &mut deletion.usage)?;
     if is_newest {
         txn.delete(&objects::newest(bucket.id, key));
         deletion.usage.objects -= 1;

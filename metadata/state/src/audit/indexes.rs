@@ -16,6 +16,7 @@ use cairn_keyspace::commit_token::CommitTokenKey;
 use cairn_keyspace::condemned::CondemnedKey;
 use cairn_keyspace::disk_counter::DiskCounterKey;
 use cairn_keyspace::due_chunk::{DueChunkKey, DueTotalKey};
+use cairn_keyspace::history_gap::{HistoryGapsKey, HistorySeedKey};
 use cairn_keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
 use cairn_keyspace::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey};
 use cairn_keyspace::pin::{PinKey, SessionPinKey};
@@ -69,6 +70,8 @@ impl Audit {
                 self.check_chunk(view, chunk, &row)?;
             }
             CommitTokenKey::PREFIX => drop(decode::<CommitTokenKey>(key, value)?),
+            HistoryGapsKey::PREFIX => drop(decode::<HistoryGapsKey>(key, value)?),
+            HistorySeedKey::PREFIX => drop(decode::<HistorySeedKey>(key, value)?),
             TotalKey::PREFIX => self.check_total(key, value)?,
             DueTotalKey::PREFIX => self.check_due_total(key, value)?,
             DueChunkKey::PREFIX => decode::<DueChunkKey>(key, value).map(drop)?,

@@ -24,7 +24,7 @@ use crate::query::listing::not_before;
 use crate::query::past::{Keys, PastState};
 use crate::query::version_list::Versions;
 use crate::query::versions::KnownPast;
-use crate::query::{QueryError, Rows, bucket_snapshots, objects, versions};
+use crate::query::{QueryError, Rows, bucket_snapshots, history_gaps, objects, versions};
 
 /// The sums and the best matches of the next rows.
 pub(crate) fn find(rows: &Rows<'_>, query: &FindObjects) -> Result<CatalogAnswer, QueryError> {
@@ -58,6 +58,10 @@ pub(crate) fn find(rows: &Rows<'_>, query: &FindObjects) -> Result<CatalogAnswer
         scan_current(rows, from, &mut page)?;
     }
     let mut answer = page.finish()?;
+    if let Some(time_ms) = query.as_of_ms {
+        answer.incomplete =
+            history_gaps::of_prefix(rows, query.bucket, query.prefix.as_bytes(), time_ms)?;
+    }
     move_times_into_history(rows, query, &mut answer)?;
     Ok(answer)
 }

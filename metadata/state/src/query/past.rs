@@ -20,7 +20,7 @@ use super::bucket_snapshots::{self, BucketSnapshotBorder};
 use super::listing::{self, ListedTimes, PASSED_OVER, group_of, listed};
 use super::moment::Moment;
 use super::version_rows::{Places, VersionRows, after_entry, at_key};
-use super::{QueryError, Rows, page_size, versions};
+use super::{QueryError, Rows, history_gaps, page_size, versions};
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
@@ -48,11 +48,13 @@ pub(crate) fn objects(
         });
     }
     let now_ms = rows.get(&CountersKey)?.unwrap_or_default().time_ms;
-    if time_ms >= now_ms && query.from.is_empty() {
-        listing::objects(rows, query)
+    let mut answer = if time_ms >= now_ms && query.from.is_empty() {
+        listing::objects(rows, query)?
     } else {
-        page(rows, query, time_ms, READ_MAX)
-    }
+        page(rows, query, time_ms, READ_MAX)?
+    };
+    answer.incomplete = history_gaps::of_prefix(rows, bucket.id, &query.prefix, time_ms)?;
+    Ok(answer)
 }
 
 /// One page, which ends early after `most` rows.

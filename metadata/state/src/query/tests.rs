@@ -1,6 +1,7 @@
 //! Listings are compared with a plain model, and the other answers with what was stored.
 
 mod due;
+mod history_model;
 mod past;
 mod versions;
 

@@ -7,7 +7,7 @@ use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{Bucket, FindVersion, FoundAnswer, Versioning};
 
 use super::moment::Moment;
-use super::{QueryError, Rows, bucket_snapshots, objects};
+use super::{QueryError, Rows, bucket_snapshots, history_gaps, objects};
 use crate::apply::ApplyError;
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey};
 use crate::keyspace::cluster::CountersKey;
@@ -33,7 +33,10 @@ pub(crate) fn find(rows: &Rows<'_>, query: FindVersion) -> Result<FoundAnswer, Q
         Some(Which::AsOfMs(time_ms)) => {
             found.earliest_ms = earliest(rows, bucket, *time_ms)?;
             match found.earliest_ms {
-                0 => as_of(rows, bucket.id, &query.key, *time_ms)?,
+                0 => {
+                    found.incomplete = history_gaps::of_key(rows, bucket.id, &query.key, *time_ms)?;
+                    as_of(rows, bucket.id, &query.key, *time_ms)?
+                }
                 _ => None,
             }
         }

@@ -20,7 +20,8 @@ use super::names::{self, find as local};
 use super::versioning::{self, VERSIONING};
 use super::{Source, access, local_buckets, progress, restrictions, tombstones, uniting};
 use crate::apply::{
-    Context, Stop, Transaction, buckets, changes, malformed, refuse, replication, settings, stamps,
+    Context, Stop, Transaction, buckets, changes, history_gaps, malformed, refuse, replication,
+    settings, stamps,
 };
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey, BucketSettingRow};
 use crate::keyspace::site::{SharedBucketKey, SharedBucketRow};
@@ -474,7 +475,18 @@ pub(super) fn write(
     match event {
         ChangeEvent::RowMerged => Ok(()),
         ChangeEvent::BucketDeleted => buckets::remove(txn, context, bucket.id, &bucket.name),
-        _ => write_local(txn, bucket, shared, position),
+        _ => {
+            // Until now, this site has overwritten versions without a record, or has not been a member.
+            let has_missed_removals = match event {
+                ChangeEvent::BucketCreated => progress::is_joining(txn)?,
+                _ => bucket.versioning() != Versioning::Enabled,
+            };
+            let bucket = write_local(txn, bucket, shared, position)?;
+            if has_missed_removals {
+                history_gaps::note_unknown_past(txn, context, &bucket)?;
+            }
+            Ok(())
+        }
     }
 }
 
@@ -484,7 +496,7 @@ fn write_local(
     bucket: Bucket,
     shared: &Shared,
     revision: RowVersion,
-) -> Result<(), Stop> {
+) -> Result<Bucket, Stop> {
     let fields = |kind| {
         let setting = shared.settings.get(&kind)?;
         Some((
@@ -528,5 +540,6 @@ fn write_local(
     };
     versioning::apply(shared, &mut bucket);
     txn.put(&BucketKey(bucket.id), &bucket);
-    replication::shared::follow(txn, &bucket, &bucket.settings)
+    replication::shared::follow(txn, &bucket, &bucket.settings)?;
+    Ok(bucket)
 }

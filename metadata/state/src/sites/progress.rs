@@ -165,6 +165,11 @@ pub(crate) fn load(txn: &Transaction<'_>) -> Result<Exchange, Stop> {
     Ok(exchange)
 }
 
+/// Whether this site is still fetching what the other sites had when it joined.
+pub(super) fn is_joining(txn: &Transaction<'_>) -> Result<bool, Stop> {
+    Ok(txn.get(&ProgressKey)?.is_some_and(|row| row.is_joining))
+}
+
 /// The name of a peer that is known to be below a feature level of 16 or more.
 pub(super) fn older_peer(txn: &Transaction<'_>, level: u32) -> Result<Option<String>, Stop> {
     let mut peers = txn.get(&ProgressKey)?.unwrap_or_default().peers.into_iter();

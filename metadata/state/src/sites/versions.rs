@@ -20,8 +20,8 @@ use crate::apply::stamps::Part;
 use crate::apply::usage::Delta;
 use crate::apply::versions::{Deletion, Found, highest, put_older};
 use crate::apply::{
-    Context, Stop, Transaction, changes, imports, malformed, manifests, objects, recodings, refuse,
-    stamps, usage, versions,
+    Context, Stop, Transaction, changes, history_gaps, imports, malformed, manifests, objects,
+    recodings, refuse, stamps, usage, versions,
 };
 use crate::keyspace::object::{InlineKey, ObjectRow};
 use crate::keyspace::site::{SharedBucketKey, TombstoneKey, TombstoneRow};
@@ -660,6 +660,13 @@ impl Merging<'_> {
             }
             None => changes::of_object(ChangeEvent::RowMerged, &Bucket::default(), key, &tombstone),
         };
+        // The version has come and gone at another site, and was never here.
+        if found.is_none()
+            && txn.get(self.key)?.is_none()
+            && let Some(bucket) = names::find(txn, &self.key.bucket)?
+        {
+            history_gaps::note_removal(txn, self.context, &bucket, key, &tombstone)?;
+        }
         let position = self.log(txn, record)?;
         put_tombstone(txn, self.key, tombstone, position);
         let Some((bucket, found)) = found else {

@@ -5,6 +5,7 @@ mod accounts;
 mod bookkeeping;
 mod bucket_snapshots;
 mod histories;
+mod history_gaps;
 mod joining;
 mod local_buckets;
 mod losers;
