@@ -236,6 +236,7 @@ async fn admit(
                 bucket,
                 expected_owner: demands.expected_bucket_owner.as_deref(),
                 entry,
+                if_incomplete: version::if_incomplete(&gateway.service, &head).await?,
             };
             match authorize(&gateway.service, op, &head, &target, &request).await {
                 Ok((access, permit, found)) => {

@@ -9,6 +9,10 @@ use super::{Client, compression, jobs, space, usage};
 use crate::args::{BucketCommand, RestoreBucketArgs, Waiting};
 use crate::{Fatal, console};
 
+/// The error of a restore that has kept objects for safety.
+pub(super) const UNFINISHED: &str =
+    "the restore is incomplete: review the objects that were kept, and delete them yourself";
+
 /// How many keys had each outcome.
 #[derive(Debug, Default)]
 struct Tally {
@@ -47,6 +51,7 @@ fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
         to: args.to.clone(),
         prefix: args.prefix.clone(),
         plain_prefix: args.selection.plain_prefix,
+        allow_incomplete: args.allow_incomplete,
         dry_run: args.dry_run || is_job,
         ..Restoration::default()
     };
@@ -54,10 +59,13 @@ fn restore(client: &Client, args: &RestoreBucketArgs) -> Result<(), Fatal> {
     if is_job {
         // The server has checked the time, and has written it as a job needs it.
         let objects = json!({ "bucket": args.bucket, "prefix": args.prefix });
-        let objects = args.selection.add_to(objects);
+        let mut specification = jobs::restoration(&part.to, args.allow_incomplete);
+        if let Some(members) = specification.as_object_mut() {
+            members.insert("objects".to_owned(), args.selection.add_to(objects));
+        }
         let job = NewJob {
             kind: "restore".to_owned(),
-            specification: json!({ "objects": objects, "to": part.to }),
+            specification,
             ..NewJob::default()
         };
         return jobs::attend(client, &client.submit(routes::SubmitJob, &job)?, false);
@@ -128,7 +136,10 @@ impl Tally {
             console::notice(format_args!("the restore {verb} {objects}"));
         }
         if self.failed == 0 {
-            return Ok(());
+            return match self.spared {
+                0 => Ok(()),
+                spared => Err(Fatal::new(console::counted(spared, "object"), UNFINISHED)),
+            };
         }
         let why = "they could not be restored; the command can be repeated";
         Err(Fatal::new(format!("{} objects", self.failed), why))

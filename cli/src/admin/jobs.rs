@@ -146,6 +146,15 @@ pub(crate) fn attend(client: &Client, job: &Job, waits: bool) -> Result<(), Fata
     Ok(())
 }
 
+/// Returns the specification of a restore job without its objects. Older servers refuse fields that they do not know.
+pub(super) fn restoration(time: &str, allow_incomplete: bool) -> Value {
+    if allow_incomplete {
+        json!({ "to": time, "allow_incomplete": true })
+    } else {
+        json!({ "to": time })
+    }
+}
+
 pub(super) fn warn(warning: Option<&str>) {
     if let Some(warning) = warning {
         console::notice(format_args!("WARNING: {warning}"));
@@ -193,10 +202,12 @@ fn conclude(client: &Client, job: &Job) -> Result<(), Fatal> {
         }
     }
     report::explain(client, job);
-    if job.status == JobState::Done && job.failures == 0 {
-        Ok(())
-    } else {
+    if job.status != JobState::Done || job.failures > 0 {
         Err(Fatal::new(&job.name, text::result(job)))
+    } else if job.kind == "restore" && job.kept > 0 {
+        Err(Fatal::new(&job.name, super::buckets::UNFINISHED))
+    } else {
+        Ok(())
     }
 }
 
@@ -262,7 +273,12 @@ fn specify(operation: Operation) -> (JobArgs, &'static str, Value) {
             let specification = json!({ "set": set, "remove": remove, "replace": replace });
             (job, "tag", specification)
         }
-        Operation::Restore { job, time, .. } => (job, "restore", json!({ "to": time })),
+        Operation::Restore {
+            job,
+            time,
+            allow_incomplete,
+            ..
+        } => (job, "restore", restoration(&time, allow_incomplete)),
         Operation::Verify {
             job,
             versions: which,

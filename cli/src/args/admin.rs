@@ -34,6 +34,12 @@ If the old key has leaked, replace these next:
   3. receipt logs (`cairn admin receipts disable`, then `enable`) and the witness key (`cairn admin witness enable`)
   4. any node whose disk was copied too (`cairn admin node remove`)";
 
+/// The same for a store that is a site.
+pub(crate) const AFTER_ROTATION_AT_SITE: &str = "
+A site also gets a new site key. Each other site rejects the old key once it has confirmed the new key, and its session tokens end.
+Until then, the old key can read and change everything there, so check `cairn site status` for unknown sites.
+The key that sites share for secrets in transit is not replaced. It is useless without the current key of a site.";
+
 #[derive(Debug, Parser)]
 pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
     #[command(flatten)]
@@ -56,12 +62,12 @@ pub(crate) enum AdminCommand {
     #[command(subcommand)]
     KmsKey(KmsKeysCommand),
     /// Replace the master key while the store serves. Every voter must have the new key as another line of its key file
-    #[command(after_help = format!("After a rotation:\n{AFTER_ROTATION}"))]
+    #[command(after_help = format!("After a rotation:\n{AFTER_ROTATION}\n{AFTER_ROTATION_AT_SITE}"))]
     RotateMasterKey {
         /// Only check that every voter has the new key. A store that keeps its own key generates the new key first
         #[arg(long, conflicts_with = "key_copy")]
         prepare: bool,
-        /// Prove that a copy outside the store's disks has the new key and all earlier keys. `-` reads the copy from
+        /// Prove that a copy outside the store's disks has the new key. `-` reads the copy from
         /// standard input. The key is not sent
         #[arg(long, value_name = "FILE")]
         key_copy: Option<PathBuf>,
@@ -249,6 +255,9 @@ pub(crate) struct RestoreBucketArgs {
     /// seconds also works
     #[arg(long, visible_alias = "time", value_name = "TIME", value_parser = parse::time_or_any_number)]
     pub(crate) to: String,
+    /// Restore the remaining versions if versions from that time may have expired or been deleted. Nothing is deleted then
+    #[arg(long)]
+    pub(crate) allow_incomplete: bool,
     /// Restore only keys with this prefix, such as 2026/
     #[arg(long, default_value = "")]
     pub(crate) prefix: String,

@@ -71,6 +71,9 @@ pub(crate) struct AccessArgs {
     /// Read the bucket as it was at this time, for example 2026-03-01T12:00:00Z
     #[arg(long, value_name = "TIME", value_parser = parse::time_or_any_number)]
     pub(crate) as_of: Option<String>,
+    /// With --as-of, read what is left if versions from that time may have expired or been deleted
+    #[arg(long, requires = "as_of")]
+    pub(crate) allow_incomplete: bool,
     #[command(flatten)]
     pub(crate) store: ConnectArgs,
     /// Retry a request if its connection is idle for this long

@@ -124,6 +124,9 @@ pub(crate) enum Operation {
         /// Point in time, for example 2026-12-22T16:25:03Z
         #[arg(long, visible_alias = "to", value_name = "TIME", value_parser = parse::time)]
         time: String,
+        /// Restore the remaining versions if versions from that time may have expired or been deleted. Nothing is deleted then
+        #[arg(long)]
+        allow_incomplete: bool,
     },
     /// Read objects in full and verify their checksums
     #[command(mut_arg("plain_prefix", |option| option.hide(true)))]

@@ -8,6 +8,7 @@ use super::{AccessArgs, FormatArgs, WaitArgs};
 #[derive(Debug, Parser)]
 #[command(
     mut_arg("as_of", |option| option.hide(true)),
+    mut_arg("allow_incomplete", |option| option.hide(true)),
     mut_arg("wait", |option| option.requires("recursive")),
     mut_arg("no_wait", |option| option.requires("recursive"))
 )]

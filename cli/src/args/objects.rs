@@ -181,6 +181,7 @@ pub(crate) struct PresignArgs {
 // The connection of a command that cannot act on the past.
 #[derive(Debug, Args)]
 #[command(mut_arg("as_of", |option| option.hide(true)))]
+#[command(mut_arg("allow_incomplete", |option| option.hide(true)))]
 pub(crate) struct PresentAccessArgs {
     #[command(flatten)]
     access: AccessArgs,

@@ -5,7 +5,9 @@ use cairn_api::names::PartNames;
 use cairn_api::objects::{DiskShards, ObjectPlacement};
 use cairn_api::route::Route;
 use cairn_api::routes;
+use cairn_model::bucket_snapshot::{BucketSnapshotAlias, name_of_time};
 use cairn_placement::amounts;
+use cairn_s3::as_of;
 use cairn_transfer::{BucketStatus, ObjectName, ObjectStatus, TransferOutput as _};
 use serde::Serialize;
 use serde_json::json;
@@ -21,14 +23,12 @@ use crate::console::{self, printable};
 pub(super) fn run(args: &StatArgs) -> Result<(), Fatal> {
     args.format.select();
     let asked = &args.read;
-    let is_about_objects = args.placement
-        || asked.version_id.is_some()
-        || asked.access.as_of.is_some()
-        || asked.sse_c_key.is_some();
+    let is_about_objects =
+        args.placement || asked.version_id.is_some() || asked.sse_c_key.is_some();
     if is_about_objects && asked.objects.iter().any(|name| name.key.is_empty()) {
         return Err(Fatal::new(
             "stat",
-            "--placement, --version-id, --as-of and --sse-c-key need an object",
+            "--placement, --version-id and --sse-c-key need an object",
         ));
     }
     read(asked, |reading| {
@@ -49,6 +49,9 @@ pub(super) fn run(args: &StatArgs) -> Result<(), Fatal> {
 
 fn show(args: &StatArgs, reading: &Reading<'_>, name: &ObjectName) -> Result<(), Fatal> {
     if name.key.is_empty() {
+        if let Some(time) = &args.read.access.as_of {
+            return show_alias(reading, name, time);
+        }
         let status = reading.store.bucket_status(&name.bucket);
         let status =
             status.map_err(|error| Fatal::new(printable(&name.to_string()), fatal(&error)))?;
@@ -75,6 +78,32 @@ fn show(args: &StatArgs, reading: &Reading<'_>, name: &ObjectName) -> Result<(),
         print_object(&status);
         print_placement(&placement, &disks);
     });
+    Ok(())
+}
+
+/// Prints the name under which any S3 client reads a bucket as of a time.
+fn show_alias(reading: &Reading<'_>, bucket: &ObjectName, time: &str) -> Result<(), Fatal> {
+    let refused = |why: String| Fatal::new(printable(&bucket.to_string()), why);
+    let time = as_of::parse(time).map_err(|error| refused(error.message().to_owned()))?;
+    let alias = BucketSnapshotAlias {
+        bucket: &bucket.bucket,
+        name: &name_of_time(time.millis()),
+    };
+    alias.check_time().map_err(refused)?;
+    let alias = alias.to_string();
+    let incomplete = reading
+        .store
+        .check_alias(&alias)
+        .map_err(|error| fatal(&error))?;
+    let document = json!({ "bucket": bucket.bucket, "as_of": time.to_iso8601(), "alias": alias, "complete": incomplete.is_none() });
+    console::report(&document, |_| {
+        console::line(printable(&format!("s3://{alias}")))
+    });
+    if let Some(why) = incomplete {
+        reading
+            .output
+            .note(&format!("some reads through this alias will fail: {why}"));
+    }
     Ok(())
 }
 
@@ -134,6 +163,10 @@ fn print_bucket(status: &BucketStatus) {
     );
     let importing = "the bucket is being imported. Objects that have not arrived are not counted";
     field("note", usage.importing.then_some(importing));
+    let unfinished = |job| {
+        format!("the fork is unfinished, and serves no objects until the job {job} has ended")
+    };
+    field("note", usage.fork_job.as_ref().map(unfinished));
 }
 
 /// The shards on a disk, with its name in `cairn status`.

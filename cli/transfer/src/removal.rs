@@ -67,6 +67,10 @@ pub(crate) fn check_is_no_snapshot(name: &str) -> Result<()> {
     let Some(alias) = BucketSnapshotAlias::split(name) else {
         return Ok(());
     };
+    if alias.is_of_time() {
+        let why = "it is the read-only alias of a time";
+        return Err(TransferError::new(format!("s3://{name}"), why));
+    }
     let why = format!(
         "it is a read-only snapshot. `cairn snapshot delete {} {}` deletes the whole snapshot",
         alias.bucket, alias.name

@@ -299,6 +299,8 @@ pub struct StoreOptions {
     pub attempts_max: Option<u32>,
     /// The time at which the bucket is read.
     pub as_of: Option<String>,
+    /// Whether the past is read although versions from that time may be gone.
+    pub allows_incomplete: bool,
     /// The version that is read.
     pub version_id: Option<String>,
 }
@@ -437,6 +439,9 @@ impl<'a> RemoteStore<'a> {
             && !path.starts_with("/cas/chunks/")
         {
             headers.insert("x-cairn-as-of".into(), time.clone());
+            if self.options.allows_incomplete {
+                headers.insert(cairn_s3::as_of::ALLOW_INCOMPLETE.into(), "true".into());
+            }
         }
         let request = StoreRequest {
             method,

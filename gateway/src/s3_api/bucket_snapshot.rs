@@ -1,4 +1,5 @@
-//! Requests for the alias of a snapshot: `PUT` and `DELETE` create and delete it, and all others only read.
+//! Requests for the alias of a snapshot: `PUT` and `DELETE` create and delete it, and all others only read. The alias of a time
+//! can only be read.
 
 use cairn_bucket_snapshots::BucketSnapshots;
 use cairn_s3::api::Response;
@@ -17,7 +18,9 @@ fn is_alias(target: &Target) -> bool {
 
 /// Returns whether a request creates or deletes a snapshot. [`manage`] authorizes it.
 pub(crate) fn is_managed(op: Op, target: &Target) -> bool {
-    matches!(op, Op::CreateBucket | Op::DeleteBucket) && is_alias(target)
+    let alias = || target.bucket().and_then(|name| name.snapshot());
+    matches!(op, Op::CreateBucket | Op::DeleteBucket)
+        && alias().is_some_and(|alias| !alias.is_of_time())
 }
 
 /// Refuses what cannot be done with a snapshot, before any body is read.

@@ -105,10 +105,9 @@ async fn admit(
         conditions: Arc::<HttpConditions>::clone(&put),
     };
     let request = BucketRequest {
-        origin: &origin,
-        bucket,
         expected_owner: demands.expected_bucket_owner.as_deref(),
         entry: Entry::S3,
+        ..BucketRequest::new(&origin, bucket)
     };
     let access = gateway.service.open_for_write(&request).await?;
     let file = file.limited(lengths)?;

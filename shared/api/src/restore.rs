@@ -18,6 +18,9 @@ pub struct Restoration {
     /// Whether a prefix without a slash at its end may select more than the folder or the object with its name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub plain_prefix: bool,
+    /// Whether the remaining versions are restored although versions from that time may be gone. Nothing is deleted then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_incomplete: bool,
     /// `next` of the previous response.
     #[serde(default)]
     pub after: String,

@@ -1,36 +1,45 @@
 //! Keeps a download of the past from deleting the last copy of a file.
 //!
 //! A key is missing from a listing of the past whether it did not exist or its version is gone. So a file is deleted only if
-//! the bucket has its content, or if the change log shows that no version from that time is gone. One such version keeps
+//! the bucket has its content, or if the store confirms that no version from that time is gone. One such version keeps
 //! all other files, because the file can have been renamed.
 
-use cairn_api::changes::Change;
-use cairn_api::route::Route;
-use cairn_api::routes;
-use cairn_model::RowVersion;
-use cairn_objects::Timestamp;
-use cairn_s3::client::Marker;
+use cairn_s3::as_of::{ALLOW_INCOMPLETE, AS_OF};
+use cairn_s3::client::{ListingKind, Marker};
 
 use super::FolderCopy;
 use crate::files::OpenFile;
+use crate::listing::listing_path;
+use crate::store::{HeaderList, StoreAnswer};
 use crate::{RemoteStore, Result, comparison, workers};
 
 /// The number of the newest versions of a key with which a file is compared.
 const COMPARED_VERSIONS: &str = "20";
-const MISSING: &str = "versions from that time have expired or were deleted";
-const TRIMMED: &str =
-    "the change log does not show whether all versions from that time still exist";
-const UNREADABLE: &str = "the change log cannot be read, which needs cairn:ReadChanges";
+const MISSING: &str = "the store does not confirm that all versions from that time still exist";
 
-/// Returns the time in the ID of a version, or in a position of the change log. An ID without a time counts as old.
-fn time_of(id: &str) -> u64 {
-    let version = hex::decode(id).ok();
-    let version = version.and_then(|bytes| RowVersion::from_bytes(&bytes)?.timed());
-    version.map_or(0, |timed| timed.time_ms)
-}
+impl RemoteStore<'_> {
+    /// Lists one object of the past. A store that cannot tell whether the listing is complete refuses this request.
+    fn list_complete(&self, bucket: &str, prefix: &str, time: Option<&str>) -> Result<StoreAnswer> {
+        let mut headers = HeaderList::from([(ALLOW_INCOMPLETE.into(), "false".into())]);
+        headers.extend(time.map(|time| (AS_OF.into(), time.to_owned())));
+        let selection = [("max-keys", "1"), ("prefix", prefix)];
+        let path = listing_path(bucket, ListingKind::Objects, &selection);
+        self.in_present().send("GET", &path, &headers, &[])
+    }
 
-fn millis(time: &str) -> Option<u64> {
-    Timestamp::from_rfc3339(time).map(Timestamp::millis)
+    /// Checks the alias of a time. Returns the store's explanation if a part of the bucket is incomplete at that time.
+    ///
+    /// # Errors
+    /// The store does not know the bucket or the time. A user who may list only some folders gets no error.
+    pub fn check_alias(&self, alias: &str) -> Result<Option<String>> {
+        let answer = self.list_complete(alias, "", None)?;
+        match answer.failure() {
+            Some(failure) if matches!(&*failure.code, "IncompleteHistory" | "AccessDenied") => {
+                Ok(Some(failure.message))
+            }
+            _ => answer.listing(ListingKind::Objects).map(|_| None),
+        }
+    }
 }
 
 impl FolderCopy<'_> {
@@ -41,19 +50,20 @@ impl FolderCopy<'_> {
         };
         let store = self.run.store.in_present();
         let stored = workers::map(surplus.iter(), |name| Ok(self.is_stored(&store, name)))?;
-        let doubt = stored
-            .contains(&false)
-            .then(|| self.check_history(&store, time));
-        let Some(Err(why)) = doubt else {
-            return Ok(surplus);
+        let is_complete = || {
+            let answer = store.list_complete(&self.prefix.bucket, &self.prefix.key, Some(time));
+            answer.is_ok_and(|answer| answer.listing(ListingKind::Objects).is_ok())
         };
+        if !stored.contains(&false) || is_complete() {
+            return Ok(surplus);
+        }
         let mut deleted = Vec::new();
         for (name, is_stored) in surplus.into_iter().zip(stored) {
             if is_stored {
                 deleted.push(name);
             } else {
                 let path = self.root.join(name);
-                let text = format!("kept: {}: it can be a last copy: {why}", path.display());
+                let text = format!("kept: {}: it can be a last copy: {MISSING}", path.display());
                 store.output.note(&text);
             }
         }
@@ -73,58 +83,5 @@ impl FolderCopy<'_> {
                 && version.size == file.size()
                 && comparison::has_etag(&file, &version.etag).unwrap_or(false)
         })
-    }
-
-    /// Returns why the listing can lack an object that existed at `time`.
-    fn check_history(&self, store: &RemoteStore<'_>, time: &str) -> Result<(), &'static str> {
-        // A time without a fraction means the end of its second.
-        let time = millis(time).ok_or(TRIMMED)? + if time.contains('.') { 0 } else { 999 };
-        let read = |after: Option<&str>| -> Option<Vec<Change>> {
-            let route = routes::Changes::new().bucket(&self.prefix.bucket);
-            let answer = store.request(route.with(after, routes::Changes::after));
-            let body = answer.ok()?.success().ok()?.body;
-            let lines = serde_json::Deserializer::from_slice(&body).into_iter::<Change>();
-            lines.collect::<Result<_, _>>().ok()
-        };
-        let end = read(Some("now")).and_then(|mut lines| lines.pop());
-        let end = end.ok_or(UNREADABLE)?.position;
-        let mut position = String::new();
-        // Positions have one length, and sort by their time.
-        while position < end {
-            let after = (!position.is_empty()).then_some(position.as_str());
-            let lines = read(after)
-                .filter(|lines| lines.last().is_some_and(|last| last.position > position));
-            for change in lines.ok_or(UNREADABLE)? {
-                let begins_late = position.is_empty() && time_of(&change.position) > time;
-                if begins_late || change.event == "Gap" {
-                    return Err(TRIMMED);
-                }
-                if self.leaves_gap(&change, time) {
-                    return Err(MISSING);
-                }
-                position = change.position;
-            }
-        }
-        Ok(())
-    }
-
-    /// Whether a change has removed a version that the listing might have had.
-    fn leaves_gap(&self, change: &Change, time: u64) -> bool {
-        let key = change.key.as_deref();
-        let Some(name) = key.and_then(|key| key.strip_prefix(&self.prefix.key)) else {
-            return false;
-        };
-        let event = change.event.as_str();
-        let is_removal = matches!(event, "ObjectRemoved:Delete" | "LifecycleExpiration:Delete");
-        let is_marker = change.etag.is_none();
-        let written = change.version.as_deref().map_or(0, time_of);
-        let removed = change.time.as_deref().and_then(millis);
-        let listed = self.objects.get(name);
-        let listed = listed.and_then(|object| millis(&object.last_modified));
-        is_removal
-            && !is_marker
-            && written <= time
-            && removed.is_none_or(|removed| removed > time)
-            && listed.is_none_or(|listed| listed <= written)
     }
 }

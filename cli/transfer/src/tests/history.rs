@@ -8,7 +8,6 @@ use cairn_objects::Timestamp;
 use cairn_world::lock;
 use cairn_world::sim::SeededRng;
 use serde::Deserialize;
-use serde_json::json;
 
 use super::fake_store::{BUCKET, answer, etag, parse, refusal};
 use super::{RecordedOutput, SEEDS};
@@ -49,8 +48,7 @@ struct History {
     /// By key, and from the newest to the oldest.
     versions: Vec<Version>,
     expired: Vec<Version>,
-    /// The time of the oldest change, if the change log can be read.
-    log_begins: Option<u64>,
+    is_old_release: bool,
     shows_locks: bool,
     denies_removal: bool,
     is_removed: bool,
@@ -135,22 +133,13 @@ impl History {
         answer(200, document + "</ListBucketResult>")
     }
 
-    /// Each page has one line.
-    fn changes(&self, after: Option<&String>) -> StoreAnswer {
-        let Some(begins) = self.log_begins else {
-            return refusal(403, "AccessDenied");
-        };
-        let mut lines = vec![json!({ "position": id(begins), "event": "Position" })];
-        lines.extend(self.expired.iter().zip(20..).map(|(one, time)| {
-            json!({
-                "position": id(time), "event": "LifecycleExpiration:Delete", "time": date(time),
-                "key": one.key, "version": id(one.time), "etag": "etag",
-            })
-        }));
-        let next = lines
-            .iter()
-            .find(|line| line["position"].as_str() > after.map(String::as_str));
-        answer(200, next.or(lines.last()).unwrap().to_string())
+    /// Returns the refusal of a listing that must be complete.
+    fn doubt(&self) -> Option<StoreAnswer> {
+        if self.is_old_release {
+            return Some(refusal(501, "NotImplemented"));
+        }
+        let has_gap = self.expired.iter().any(|one| one.time <= THEN);
+        has_gap.then(|| refusal(410, "IncompleteHistory"))
     }
 
     fn delete(&mut self, key: &str, version: &str) -> bool {
@@ -199,9 +188,17 @@ impl StoreLine for Mutex<History> {
         let mut history = lock(self);
         let is_past = request.headers.contains_key("x-cairn-as-of");
         Ok(match (request.method, query.get("versionId")) {
-            ("GET", _) if query.contains_key("list-type") => history.list_past(),
+            ("GET", _) if query.contains_key("list-type") => {
+                let is_strict = request
+                    .headers
+                    .get("x-cairn-allow-incomplete")
+                    .is_some_and(|value| value == "false");
+                history
+                    .doubt()
+                    .filter(|_| is_strict)
+                    .unwrap_or_else(|| history.list_past())
+            }
             _ if is_past => refusal(400, "InvalidRequest"),
-            ("GET", _) if path == "/v1/changes" => history.changes(query.get("after")),
             ("GET", _) if query.contains_key("versions") => history.list_versions(&query),
             ("POST", _) if query.contains_key("delete") => history.delete_together(request.body),
             ("HEAD", Some(version)) => history.head(key, version),
@@ -308,9 +305,8 @@ fn a_download_of_the_past_deletes_later_files_but_no_last_copy() {
         let existed = KEYS.map(|key| history.object(key, THEN).cloned());
         (history.expired, history.versions) = (history.versions.iter().cloned())
             .partition(|one| one.key != "d" && !one.is_marker && rng.chance(1, 3));
-        history.log_begins = *rng.pick(&[None, Some(0), Some(0), Some(THEN + 1)]).unwrap();
-        let is_complete =
-            history.log_begins == Some(0) && history.expired.iter().all(|one| one.time > THEN);
+        history.is_old_release = rng.chance(1, 3);
+        let is_complete = history.doubt().is_none();
         let folder = tempfile::tempdir().unwrap();
         // For each file that the listing lacks: whether it is a last copy, and whether the bucket has it.
         let mut surplus = vec![("own", false, false)];
@@ -327,6 +323,7 @@ fn a_download_of_the_past_deletes_later_files_but_no_last_copy() {
         let (line, output) = (Mutex::new(history), RecordedOutput::default());
         let options = StoreOptions {
             as_of: Some(date(THEN)),
+            allows_incomplete: true,
             ..StoreOptions::default()
         };
         let store = RemoteStore::new(&line, &output, options);

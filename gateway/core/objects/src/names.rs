@@ -34,7 +34,8 @@ impl BucketName {
     /// `InvalidBucketName` with the name.
     pub fn parse(name: &str) -> Result<Self, S3Error> {
         let refused = if BucketSnapshotAlias::split(name).is_some() {
-            let message = "This is the alias of a snapshot, which can only be read. Name a bucket.";
+            let message =
+                "This is the alias of a snapshot or a time, which can only be read. Name a bucket.";
             S3Error::because(Code::InvalidBucketName, message)
         } else if !is_bucket_name(name) {
             S3Error::new(Code::InvalidBucketName)
@@ -47,12 +48,13 @@ impl BucketName {
         Err(refused.with("BucketName", name))
     }
 
-    /// Parses the name of a bucket or the alias of a snapshot.
+    /// Parses the name of a bucket or the alias of a snapshot or a time.
     ///
     /// # Errors
     /// `InvalidBucketName` with the name.
     pub fn parse_readable(name: &str) -> Result<Self, S3Error> {
         match BucketSnapshotAlias::split(name) {
+            Some(alias) if alias.is_of_time() => Self::of_alias(alias, alias.check_time()),
             Some(alias) => Self::of_snapshot(alias),
             None => Self::parse(name),
         }
@@ -63,15 +65,22 @@ impl BucketName {
     /// # Errors
     /// `InvalidBucketName` with the rule that a name breaks.
     pub fn of_snapshot(alias: BucketSnapshotAlias<'_>) -> Result<Self, S3Error> {
+        Self::of_alias(alias, alias.check())
+    }
+
+    fn of_alias(
+        alias: BucketSnapshotAlias<'_>,
+        checked: Result<(), String>,
+    ) -> Result<Self, S3Error> {
         Self::parse(alias.bucket)?;
-        match alias.check() {
+        match checked {
             Ok(()) => Ok(Self(alias.to_string())),
             Err(rule) => Err(S3Error::because(Code::InvalidBucketName, rule)
                 .with("BucketName", alias.to_string())),
         }
     }
 
-    /// Returns the snapshot, if this is an alias.
+    /// Returns the snapshot or the time, if this is an alias.
     #[must_use]
     pub fn snapshot(&self) -> Option<BucketSnapshotAlias<'_>> {
         BucketSnapshotAlias::split(&self.0)

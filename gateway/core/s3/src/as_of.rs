@@ -11,6 +11,7 @@
 //!
 //! A time without a fraction stands for the end of its second.
 
+use cairn_model::limits::AS_OF_AHEAD_MS_MAX;
 use http::HeaderName;
 
 use crate::dates::Timestamp;
@@ -22,6 +23,9 @@ use crate::op::Op;
 
 /// The header and the query parameter.
 pub const AS_OF: &str = "x-cairn-as-of";
+
+/// The header and the query parameter that allow a read of the past although versions from that time may be gone.
+pub const ALLOW_INCOMPLETE: &str = "x-cairn-allow-incomplete";
 
 /// The beginning of the names of headers and parameters that only this server knows.
 const OWN: &str = "x-cairn-";
@@ -114,6 +118,10 @@ pub fn requested_beside(
     now: Timestamp,
     known: &[&str],
 ) -> Result<Option<Timestamp>, S3Error> {
+    if allows_incomplete(head)?.is_some() && !op.reads_past() {
+        let message = format!("{} does not accept {ALLOW_INCOMPLETE}.", op.name());
+        return Err(S3Error::because(Code::InvalidRequest, message));
+    }
     let Some(text) = text(head, known)? else {
         return Ok(None);
     };
@@ -128,14 +136,27 @@ pub fn requested_beside(
     parse_past(text, now).map(Some)
 }
 
-/// Parses a time that is not in the future.
+/// Returns the value of [`ALLOW_INCOMPLETE`], if the request has one.
+///
+/// # Errors
+/// `InvalidArgument`.
+pub fn allows_incomplete(head: &Head) -> Result<Option<bool>, S3Error> {
+    let parse = |text: &str| {
+        let invalid =
+            |_| S3Error::argument(ALLOW_INCOMPLETE, text, "The value must be true or false.");
+        text.to_ascii_lowercase().parse().map_err(invalid)
+    };
+    value(head, ALLOW_INCOMPLETE)?.map(parse).transpose()
+}
+
+/// Parses a time that is at most slightly ahead of `now`, as a client's clock can be. The read then waits for the time.
 ///
 /// # Errors
 /// `InvalidArgument`.
 pub fn parse_past(text: &str, now: Timestamp) -> Result<Timestamp, S3Error> {
     let written = Written::read(text)?;
-    if written.time <= now {
-        return Ok(written.meant().min(now));
+    if written.time.millis() <= now.millis().saturating_add(AS_OF_AHEAD_MS_MAX) {
+        return Ok(written.meant());
     }
     let message = "The time is in the future.";
     Err(S3Error::argument(AS_OF, text, message).with("ServerTime", now.to_iso8601()))
@@ -162,15 +183,22 @@ fn names(head: &Head) -> impl Iterator<Item = &str> {
 /// Returns the time as it was sent.
 fn text<'h>(head: &'h Head, known: &[&str]) -> Result<Option<&'h str>, S3Error> {
     let mut own = names(head).filter(|name| is_own(name) && !known.contains(name));
-    if let Some(unknown) = own.find(|name| !name.eq_ignore_ascii_case(AS_OF)) {
+    if let Some(unknown) = own.find(|name| {
+        !name.eq_ignore_ascii_case(AS_OF) && !name.eq_ignore_ascii_case(ALLOW_INCOMPLETE)
+    }) {
         return Err(headers::missing(unknown, ""));
     }
-    let mut given = head.header(AS_OF)?;
+    value(head, AS_OF)
+}
+
+/// Returns the value of a header, or of the query parameter with the same name.
+fn value<'h>(head: &'h Head, wanted: &'static str) -> Result<Option<&'h str>, S3Error> {
+    let mut given = head.header(wanted)?;
     let parameters = head.query().pairs();
-    for (_, value) in parameters.filter(|(name, _)| name.eq_ignore_ascii_case(AS_OF)) {
+    for (_, value) in parameters.filter(|(name, _)| name.eq_ignore_ascii_case(wanted)) {
         if given.is_some_and(|other| other != value) {
-            let message = "The request names two different times.";
-            return Err(S3Error::argument(AS_OF, value, message));
+            let message = "The request names two different values.";
+            return Err(S3Error::argument(wanted, value, message));
         }
         given = Some(value);
     }

@@ -37,12 +37,14 @@ use std::sync::Arc;
 use cairn_boxed::boxed;
 use cairn_identity::{Origin, User, owner_of};
 use cairn_model::DomainId;
+use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::{Account, Policy};
 use cairn_wire::metadata as wire;
 
 use crate::Service;
 use crate::buckets::inheritance;
+use crate::past::IfIncomplete;
 use crate::settings::BucketSettings;
 
 pub use self::bucket_action::BucketAction;
@@ -69,19 +71,19 @@ pub enum Entry {
     Other,
     /// An import. Conditions see the object that will exist.
     Import(BucketPolicyUse),
-    /// The job that fills a fork, to which the fork's inherited policy does not apply. Conditions see the object that will
-    /// exist.
-    Fork,
+    /// A job that fills a fork, or otherwise adds the objects of a snapshot that a bucket lacks. Conditions see the object
+    /// that will exist.
+    Fork(BucketPolicyUse),
     /// Work of the store itself, to which no policy applies.
     Store,
 }
 
-/// Whether the bucket policy takes part in the decisions on an import. The policies of the submitter always do.
+/// Whether the bucket policy takes part in the decisions on an import or a fork. The policies of the submitter always do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BucketPolicyUse {
     /// The policy applies.
     Applied,
-    /// The import has copied the policy from its source, where the objects already exist in spite of that policy.
+    /// The policy was copied from the source, where the objects already exist in spite of that policy.
     Ignored,
 }
 
@@ -96,6 +98,8 @@ pub struct BucketRequest<'a> {
     pub expected_owner: Option<&'a str>,
     /// How the caller arrives.
     pub entry: Entry,
+    /// What reads of the past do if versions may be gone.
+    pub if_incomplete: IfIncomplete,
 }
 
 impl<'a> BucketRequest<'a> {
@@ -107,6 +111,7 @@ impl<'a> BucketRequest<'a> {
             bucket,
             expected_owner: None,
             entry: Entry::Other,
+            if_incomplete: IfIncomplete::Fail,
         }
     }
 }
@@ -119,6 +124,8 @@ pub struct BucketAccess {
     /// Whether the row of the bucket was read for this request. Otherwise it may be outdated by a
     /// second, and a command must name the revision of the settings.
     is_current: bool,
+    /// What reads of the past do if versions may be gone.
+    pub if_incomplete: IfIncomplete,
 }
 
 /// What decisions are based on. The futures of all requests contain a [`BucketAccess`], so this is behind a pointer.
@@ -142,7 +149,8 @@ impl BucketAccess {
         &self.opened.bucket
     }
 
-    /// Returns the snapshot that the request has named with an alias, in the form of queries.
+    /// Returns the snapshot that the request has named with an alias. The alias of a time also has one, so queries take
+    /// [`Self::past_state`] instead.
     #[must_use]
     pub fn snapshot(&self) -> Option<Box<wire::BucketSnapshotId>> {
         self.opened.snapshot.clone()
@@ -177,23 +185,48 @@ impl BucketAccess {
         BucketRequest {
             entry: match self.entry {
                 // The policy of the source applies to a fork's reads.
-                Entry::Fork => Entry::Other,
+                Entry::Fork(_) => Entry::Fork(BucketPolicyUse::Applied),
                 entry => entry,
             },
             ..BucketRequest::new(self.origin(), bucket)
         }
     }
 
-    /// Returns the access for copies of a snapshot's objects to the same keys of this bucket, which replace nothing.
+    /// Returns the access for copies of a snapshot's objects to the same keys of this bucket, which replace nothing. They
+    /// keep the time of their source.
     ///
     /// If this bucket is a fork of that snapshot, its inherited Deny statements do not apply to these copies, because the
     /// objects exist in the source in spite of the statements. A change of the policy ends the exemption.
     #[must_use]
     pub fn for_copies_of(mut self, snapshot: &str) -> Self {
         if inheritance::has_policy_of_fork(self.settings(), snapshot) {
-            self.entry = Entry::Fork;
+            self.entry = Entry::Fork(BucketPolicyUse::Ignored);
+        } else if BucketSnapshotAlias::split(snapshot).is_some() {
+            self.entry = Entry::Fork(BucketPolicyUse::Applied);
         }
         self
+    }
+
+    /// Returns whether copies keep the `Last-Modified` of their source.
+    pub(crate) fn keeps_source_times(&self) -> bool {
+        // The listings of a live import show the object of the store in which it has the later time.
+        matches!(self.entry, Entry::Fork(_)) && self.settings().import_source.is_none()
+    }
+
+    /// Refuses a fork whose job is open, except to that job and to the store. Readers would get a part of the snapshot, a
+    /// conditional write would miss the object that has yet to arrive, and the job would undo a deletion.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub fn require_filled(&self) -> Result<(), S3Error> {
+        let job = &self.bucket().fork_job;
+        if job.is_empty() || matches!(self.entry, Entry::Fork(_) | Entry::Store) {
+            return Ok(());
+        }
+        let message = format!(
+            "The bucket is a fork that is still being filled. Wait for the job {job}, or cancel it to use what has arrived. If there is no such job, delete the bucket and fork again."
+        );
+        Err(S3Error::because(Code::ServiceUnavailable, message))
     }
 
     pub(crate) fn is_import(&self) -> bool {
@@ -202,7 +235,9 @@ impl BucketAccess {
 
     /// Returns the bucket policy, if it applies to the caller.
     fn bucket_policy(&self) -> Option<&Policy> {
-        if let Entry::Import(BucketPolicyUse::Ignored) | Entry::Fork = self.entry {
+        if let Entry::Import(BucketPolicyUse::Ignored) | Entry::Fork(BucketPolicyUse::Ignored) =
+            self.entry
+        {
             return None;
         }
         self.settings().policy.as_ref()
@@ -212,7 +247,7 @@ impl BucketAccess {
     pub(crate) fn is_plain_s3(&self) -> bool {
         match self.entry {
             Entry::S3 | Entry::Replication => true,
-            Entry::Other | Entry::Import(_) | Entry::Fork | Entry::Store => false,
+            Entry::Other | Entry::Import(_) | Entry::Fork(_) | Entry::Store => false,
         }
     }
 
@@ -257,7 +292,8 @@ impl Service {
         request: &BucketRequest<'_>,
     ) -> Result<BucketAccess, S3Error> {
         let cached = self.cached_bucket(request.bucket).await?;
-        if cached.is_some()
+        // A fork must accept writes as soon as its job has ended.
+        if cached.as_ref().is_some_and(|row| row.fork_job.is_empty())
             && let Ok(access) = self.open_row(request, cached, None).await
         {
             return Ok(BucketAccess {
@@ -298,6 +334,7 @@ impl Service {
         let name = request.bucket.as_str();
         let missing = || S3Error::new(Code::NoSuchBucket).with("BucketName", name);
         let bucket = bucket.ok_or_else(missing)?;
+        self.traffic.add_request(&bucket.name, &bucket.owner);
         if bucket.is_arriving {
             Box::pin(self.require_joined()).await?;
         }
@@ -324,6 +361,7 @@ impl Service {
         Ok(BucketAccess {
             opened: Arc::new(opened),
             entry: request.entry,
+            if_incomplete: request.if_incomplete,
             is_current: true,
         })
     }

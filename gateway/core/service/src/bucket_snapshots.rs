@@ -1,22 +1,22 @@
-//! Reads a snapshot under its alias. `cairn_bucket_snapshots` creates and deletes snapshots.
+//! Reads a snapshot, or a point in time, under its alias. `cairn_bucket_snapshots` creates and deletes snapshots.
 //!
 //! Clients see a bucket without versioning that cannot be changed. Policies see the real bucket and the actions for versions.
 
 use cairn_boxed::boxed;
-use cairn_model::bucket_snapshot::BucketSnapshotAlias;
+use cairn_model::bucket_snapshot::{BucketSnapshotAlias, GONE_MS, time_of_name};
 use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{BucketSnapshotId, BucketSnapshotState, Versioning};
 
 use crate::access::{BucketRequest, Existing, Facet, Intent, Listed, Listing};
-use crate::objects::Version;
+use crate::objects::{Version, check_time};
 use crate::{BucketAccess, Service};
 
 /// Returns the error for a change of a snapshot.
 #[must_use]
 pub fn read_only() -> S3Error {
-    let message = "A snapshot is read-only. Write to its bucket, or to a fork of the snapshot.";
+    let message = "The alias of a snapshot or a time is read-only. Write to its bucket, or to a fork of a snapshot.";
     S3Error::because(Code::AccessDenied, message)
 }
 
@@ -41,7 +41,7 @@ pub fn gone() -> S3Error {
 pub fn has_no_past() -> S3Error {
     S3Error::because(
         Code::InvalidArgument,
-        "A snapshot has only one state, so it cannot be read as of a time.",
+        "An alias has only one state, so it cannot be read as of a time.",
     )
 }
 
@@ -76,6 +76,22 @@ impl Service {
         alias: BucketSnapshotAlias<'_>,
     ) -> Result<ReadableSnapshot, S3Error> {
         let answer = self.bucket_snapshots(alias.bucket, alias.name).await?;
+        if time_of_name(alias.name).is_some() {
+            self.require_exact_past().await?;
+            let mut bucket = answer.bucket.ok_or_else(|| {
+                S3Error::new(Code::NoSuchBucket).with("BucketName", alias.to_string())
+            })?;
+            bucket.set_versioning(Versioning::None);
+            let id = Box::new(BucketSnapshotId {
+                name: alias.name.to_owned(),
+                ..BucketSnapshotId::default()
+            });
+            return Ok(ReadableSnapshot {
+                bucket,
+                id,
+                is_incomplete: false,
+            });
+        }
         let found = answer
             .snapshots
             .into_iter()
@@ -112,10 +128,11 @@ impl Service {
         let listing = Listing::of(Listed::Past, prefix);
         self.check(access, Intent::List(listing)).await?;
         let bucket = &access.bucket().name;
-        Ok(self
-            .readable_snapshot(BucketSnapshotAlias { bucket, name })
-            .await?
-            .id)
+        let alias = BucketSnapshotAlias { bucket, name };
+        if alias.is_of_time() {
+            return Err(missing(alias));
+        }
+        Ok(self.readable_snapshot(alias).await?.id)
     }
 
     /// Returns whether another site has deleted versions of a snapshot.
@@ -171,13 +188,18 @@ impl Service {
         query.bucket.clone_from(&bucket.name);
         let answer = self.query_snapshot(query, id.clone(), version).await?;
         let access = self.open_row(request, Some(bucket), Some(id)).await?;
-        let object = Existing::of(answer.object.as_deref());
+        let known = check_time(access.bucket(), answer.earliest_ms)
+            .and(access.if_incomplete.check(answer.incomplete.as_deref()));
+        let object = match known {
+            Ok(()) => Existing::of(answer.object.as_deref()),
+            Err(_) => Existing::Unknown,
+        };
         self.record(&access, Intent::read(key, version, Facet::Content, object))
             .await?;
-        Ok((access, answer))
+        known.map(|()| (access, answer))
     }
 
-    /// Queries the object that a snapshot shows. A client can name it as the null version, or by its id in the bucket.
+    /// Queries the object that an alias shows. A client can name it as the null version, or by its id in the bucket.
     pub(crate) async fn query_snapshot(
         &self,
         query: wire::FindObject,
@@ -189,19 +211,27 @@ impl Service {
             Version::Id(VersionId::Id(named)) => Some(named.to_bytes()),
             Version::Newest | Version::Id(VersionId::Null) => None,
         };
+        let which = match time_of_name(&id.name) {
+            Some(time_ms) => {
+                self.await_time(time_ms).await?;
+                Which::AsOfMs(time_ms)
+            }
+            None => Which::Snapshot(id),
+        };
         let query = wire::FindVersion {
             bucket: query.bucket,
             key: query.key,
             chunks: query.chunks,
             bare: query.bare,
-            which: Some(Which::Snapshot(id)),
+            which: Some(which),
         };
         let mut answer = self.path.metadata.find_version(query).await?;
-        if answer.bucket.is_none() || answer.earliest_ms != 0 {
+        if answer.bucket.is_none() || answer.earliest_ms == GONE_MS {
             return Err(gone());
         }
         answer.object = answer
             .object
+            .filter(|object| !object.delete_marker)
             .filter(|object| named.is_none_or(|named| object.version == named.as_slice()));
         Ok(answer)
     }

@@ -98,6 +98,9 @@ impl Service {
                 stamp: first.stamp.clone(),
             }))
         };
+        // Only the versions that are left can be held.
+        let access = &mut access.clone();
+        access.if_incomplete = crate::past::IfIncomplete::ReadRest;
         let shown = self.find_row(access, object.key, Some(shown)).await?;
         if shown.is_none_or(|shown| shown.version != row.version) {
             return Ok(());

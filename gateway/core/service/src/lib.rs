@@ -62,6 +62,7 @@ pub mod lost_objects;
 pub mod notifications;
 pub mod objects;
 pub mod old_store;
+pub mod past;
 pub mod replication;
 pub mod settings;
 mod settings_in_part;
@@ -251,7 +252,7 @@ impl Service {
         (self.traffic.received.total(), self.traffic.sent.total())
     }
 
-    /// Updates the metrics of object bytes by operation and by bucket.
+    /// Updates the metrics of the traffic by operation, by bucket and by account.
     pub fn export_traffic(&self, registry: &Registry) {
         self.traffic.export(registry);
     }

@@ -152,7 +152,7 @@ impl Service {
             self.path.metadata.objects(query).await?
         } else {
             // Boxed, because requests rarely take this path and would all reserve the memory for it.
-            Box::pin(self.past_objects(access.bucket(), query, list.as_of)).await?
+            Box::pin(self.past_objects(access, query, list.as_of)).await?
         };
         if let Some(source) = &access.settings().import_source
             && is_present

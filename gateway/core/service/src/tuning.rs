@@ -38,10 +38,6 @@ pub const RESTORED_PER_CALL: u32 = 500;
 pub(crate) const RESTORED_AT_ONCE: usize = 32;
 /// After this time, a call of a restoration begins no further objects.
 pub(crate) const RESTORE_CALL_TIME: Duration = Duration::from_secs(10);
-/// The pages of the change log that one call of a restoration reads.
-pub(crate) const HISTORY_PAGES_PER_CALL: usize = 16;
-/// The missing versions that the cursor of a restoration has room for.
-pub(crate) const MISSING_VERSIONS_MAX: usize = 256;
 /// How long a change of versioning waits until the objects of the bucket are counted.
 pub const COUNTING_PATIENCE: Duration = Duration::from_secs(3);
 /// The pause between two attempts to change the versioning.

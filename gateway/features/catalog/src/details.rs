@@ -42,12 +42,17 @@ impl Catalog {
         let mut all = Vec::new();
         let permissions = ObjectPermissions::new(&self.service, access);
         for names in names.chunks(CATALOG_DESCRIBED_MAX) {
-            let query = wire::DescribeObjects {
+            let (as_of_ms, snapshot) = access.past_state(as_of);
+            let mut query = wire::DescribeObjects {
                 bucket: access.bucket().id,
-                snapshot: access.snapshot(),
+                snapshot,
                 names: names.iter().map(described_name).collect(),
-                as_of_ms: as_of.map(Timestamp::millis),
+                as_of_ms,
             };
+            if as_of_ms.is_some() {
+                // The alias of a time lists every object as the null version.
+                query.names.iter_mut().for_each(|name| name.version = None);
+            }
             let answer = path.metadata.describe(query).await?;
             for (name, described) in names.iter().zip(answer.objects) {
                 let mut details = ListedDetails::default();

@@ -10,6 +10,7 @@ use cairn_objects::{BucketName, Code, S3Error, Timestamp, storage_class};
 use cairn_s3::object_headers::DEFAULT_CONTENT_TYPE;
 use cairn_s3::{Query, as_of};
 use cairn_service::bucket_snapshots;
+use cairn_service::past::IfIncomplete;
 use cairn_wire::metadata::{CatalogFilter, CatalogOrder, FindObjects};
 
 use crate::token::SearchToken;
@@ -66,6 +67,8 @@ pub struct SearchRequest {
     pub(crate) all_accounts: bool,
     /// What all queries of the search have in common.
     pub(crate) query: FindObjects,
+    /// What a search of the past does if versions may be gone.
+    pub if_incomplete: IfIncomplete,
     pub(crate) limit: u32,
     pub(crate) counts: bool,
     pub(crate) groups: bool,
@@ -209,7 +212,8 @@ fn check_names(query: &Query) -> Result<(), S3Error> {
                 "{name} is empty: give it a value, or leave it out"
             )));
         }
-        let is_general = name.to_ascii_lowercase().starts_with("x-amz-") || name == as_of::AS_OF;
+        let is_general = name.to_ascii_lowercase().starts_with("x-amz-")
+            || [as_of::AS_OF, as_of::ALLOW_INCOMPLETE].contains(&name);
         if !(is_general || OF_SEARCH.contains(&name) || OF_PAGE.contains(&name)) {
             return Err(invalid(format!(
                 "{name} is none of the parameters {}, {}",
@@ -295,6 +299,7 @@ impl SearchRequest {
             },
             bucket,
             all_accounts: all_accounts(query)?,
+            if_incomplete: IfIncomplete::Fail,
             limit,
             counts,
             groups,

@@ -8,14 +8,14 @@ use cairn_boxed::boxed;
 use cairn_data::response_memory;
 use cairn_identity::{OperatorAction, Origin};
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
-use cairn_model::limits::{CATALOG_RESTARTS_MAX, LIST_BUCKETS_MAX};
+use cairn_model::limits::{CATALOG_RESTARTS_MAX, LIST_BUCKETS_MAX, LIST_KEYS_MAX};
 use cairn_model::quota::QuotaHolder;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
 use cairn_policy::Resource;
 use cairn_service::BucketAccess;
 use cairn_service::buckets::ListBuckets;
 use cairn_service::objects::{Version, check_time};
-use cairn_wire::metadata::FindObjects;
+use cairn_wire::metadata::{FindObjects, ListUploads, Upload};
 use tokio::sync::Semaphore;
 
 use crate::paused::SearchOwner;
@@ -23,6 +23,9 @@ use crate::permissions::{self, NamedVersion, ObjectPermissions, SearchedBucket};
 use crate::progress::{RunningScan, SearchPage, SearchProgress};
 use crate::token::SearchToken;
 use crate::{Catalog, SearchRequest};
+
+/// The pages of a bucket's open uploads that one request checks.
+const UPLOAD_PAGES_MAX: usize = 100;
 
 /// A request that has been admitted.
 pub(crate) struct SearchCall<'a> {
@@ -192,6 +195,9 @@ impl SearchCall<'_> {
                 return Ok(false);
             }
             match self.open(name).await? {
+                SearchedBucket::Open(access) if access.require_filled().is_err() => {
+                    scan.page.importing.push(name.clone());
+                }
                 SearchedBucket::Open(access) => {
                     if !self.scan_bucket(&access, scan).await? {
                         return Ok(false);
@@ -202,6 +208,37 @@ impl SearchCall<'_> {
             }
         }
         Ok(true)
+    }
+
+    /// Returns whether all open uploads under the prefix are known to be encrypted.
+    async fn are_uploads_encrypted(&self, access: &BucketAccess) -> Result<bool, S3Error> {
+        let metadata = &self.catalog.service.path.metadata;
+        let mut query = ListUploads {
+            bucket: access.bucket().id,
+            prefix: self.request.query.prefix.clone().into(),
+            limit: LIST_KEYS_MAX,
+            ..ListUploads::default()
+        };
+        let is_clear = |upload: &Upload| {
+            upload
+                .attributes
+                .as_ref()
+                .is_none_or(|all| all.encryption.is_none())
+        };
+        for _ in 0..UPLOAD_PAGES_MAX {
+            let _turn = self.turns.acquire().await;
+            let mut page = metadata.uploads(query.clone()).await?;
+            if page.uploads.iter().any(is_clear) {
+                return Ok(false);
+            }
+            match page.uploads.pop() {
+                Some(last) if page.truncated => {
+                    (query.after_key, query.after_upload) = (last.key, last.upload);
+                }
+                _ => return Ok(true),
+            }
+        }
+        Ok(false)
     }
 
     /// Returns whether the scan has reached the end of the bucket.
@@ -217,19 +254,38 @@ impl SearchCall<'_> {
         if service.unfinished_import(access.bucket()).await?.is_some() {
             scan.page.importing.push(access.bucket().name.clone());
         }
+        let asked = self.request.query.as_of_ms.map(Timestamp::from_millis);
+        let (as_of_ms, snapshot) = access.past_state(asked);
+        if let Some(time_ms) = as_of_ms {
+            service.await_time(time_ms).await?;
+        }
+        // The uploads come first, so that an upload that is completed meanwhile is found as an object.
+        if filter.unencrypted
+            && scan.is_at_start_of_bucket()
+            && access.snapshot().is_none()
+            && !self.are_uploads_encrypted(access).await?
+        {
+            scan.page
+                .unencrypted_uploads
+                .push(access.bucket().name.clone());
+        }
         loop {
             let _turn = self.turns.acquire().await;
             // Metadata in the same process answers without waiting, so nothing else would let other requests run.
             tokio::task::yield_now().await;
             let query = FindObjects {
                 bucket: access.bucket().id,
-                snapshot: access.snapshot(),
+                as_of_ms,
+                snapshot: snapshot.clone(),
                 rows: self.catalog.page_rows,
                 readable_owner: readable_owner.clone(),
                 ..scan.next_query()
             };
             let mut answer = service.path.metadata.find_objects(query).await?;
             check_time(access.bucket(), answer.earliest_ms)?;
+            self.request
+                .if_incomplete
+                .check(answer.incomplete.as_deref())?;
             for undecided in std::mem::take(&mut answer.undecided) {
                 let entry = undecided.entry.unwrap_or_default();
                 let version = NamedVersion {

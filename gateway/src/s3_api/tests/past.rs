@@ -102,6 +102,87 @@ async fn a_time_that_cannot_be_answered_is_refused() {
     }
 }
 
+fn alias(time: &str) -> String {
+    let time_ms = Timestamp::from_rfc3339(time).unwrap().millis();
+    format!("/bucket---{time_ms:013}-s3alias")
+}
+
+#[tokio::test]
+async fn the_alias_of_a_time_is_a_bucket_that_can_only_be_read() {
+    let site = versioned().await;
+    put(&site, "/bucket/a", "old").await;
+    put(&site, "/bucket/gone", "x").await;
+    site.call(Method::DELETE, "/bucket/gone", "").await;
+    let alias = alias(&time(&site));
+    put(&site, "/bucket/a", "new").await;
+    put(&site, "/bucket/b", "new").await;
+    let call = async |method, rest: &str| site.call(method, &format!("{alias}{rest}"), "").await;
+    assert_eq!(call(Method::GET, "/a").await.text(), "old");
+    assert_eq!(call(Method::HEAD, "").await.status, 200);
+    for rest in ["/b", "/gone", "/gone?tagging"] {
+        assert_eq!(call(Method::GET, rest).await.refusal().1, "NoSuchKey");
+    }
+    for rest in ["", "?list-type=2", "?versions"] {
+        assert_eq!(all(&call(Method::GET, rest).await.text(), "Key"), ["a"]);
+    }
+    for rest in ["", "/a"] {
+        for method in [Method::PUT, Method::DELETE] {
+            assert_eq!(call(method, rest).await.status, 403, "{rest}");
+        }
+    }
+    let source = format!("{alias}/a");
+    let copy = [("x-amz-copy-source", source.as_str())];
+    site.call_with(Method::PUT, "/bucket/c", &copy, "").await;
+    assert_eq!(site.call(Method::GET, "/bucket/c", "").await.text(), "old");
+    for (time, code) in [
+        ("0000000000001", "InvalidArgument"),
+        ("9999999999999", "InvalidArgument"),
+        ("1797956703", "InvalidBucketName"),
+    ] {
+        for rest in ["/a", "?list-type=2"] {
+            let target = format!("/bucket---{time}-s3alias{rest}");
+            assert_eq!(site.call(Method::GET, &target, "").await.refusal().1, code);
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_reader_fails_if_it_may_need_a_removed_version() {
+    let site = versioned().await;
+    put(&site, "/bucket/tables/a", "x").await;
+    put(&site, "/bucket/tmp/a", "one").await;
+    let removed = site.call(Method::PUT, "/bucket/tmp/a", "two").await;
+    let then = time(&site);
+    put(&site, "/bucket/tmp/a", "three").await;
+    let replaced = time(&site);
+    let version = removed.header("x-amz-version-id");
+    let target = format!("/bucket/tmp/a?versionId={version}");
+    site.call(Method::DELETE, &target, "").await;
+    let alias = alias(&then);
+    for (bucket, time) in [("/bucket", &[(AS_OF, then.as_str())][..]), (&alias, &[])] {
+        for rest in ["/tmp/a", "", "?list-type=2&prefix=tmp/"] {
+            let target = format!("{bucket}{rest}");
+            let got = site.call_with(Method::GET, &target, time, "").await;
+            assert_eq!(got.refusal(), (410, "IncompleteHistory".to_owned()));
+            assert_eq!(got.element("IncompleteFrom"), then);
+            assert_eq!(got.element("IncompleteUntil"), replaced);
+            let allowed = [time, &[("x-cairn-allow-incomplete", "true")]].concat();
+            let got = site.call_with(Method::GET, &target, &allowed, "").await;
+            assert_eq!(got.status, 200, "{target}");
+        }
+        for rest in ["/tables/a", "?list-type=2&prefix=tables/"] {
+            let target = format!("{bucket}{rest}");
+            let got = site.call_with(Method::GET, &target, time, "").await;
+            assert_eq!(got.status, 200, "{target}");
+        }
+    }
+    let source = format!("{alias}/tmp/a");
+    assert_eq!(site.call(Method::HEAD, &source, "").await.status, 410);
+    let copy = [("x-amz-copy-source", source.as_str())];
+    let copied = site.call_with(Method::PUT, "/bucket/c", &copy, "").await;
+    assert_eq!(copied.status, 410);
+}
+
 /// A policy that allows `GetObject` does not give access to what was replaced or deleted.
 #[tokio::test]
 async fn the_past_needs_the_permissions_for_versions() {
@@ -133,6 +214,8 @@ async fn the_past_needs_the_permissions_for_versions() {
             assert_eq!(read(target, None).await, 200, "{target}");
             let in_query = format!("{target}{AS_OF}={then}");
             assert_eq!(read(&in_query, None).await, past, "{target}");
+            let aliased = target.replace("/bucket", &alias(&then));
+            assert_eq!(read(&aliased, None).await, past, "{target}");
             // A cache that ignores the header would show the past to everyone.
             assert_eq!(read(target, Some(&then)).await, 400, "{target}");
         }

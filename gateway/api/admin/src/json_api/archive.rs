@@ -24,11 +24,12 @@ use crate::api_error::{ApiError, ApiResult};
 use crate::archive::{self, Archive, MissingObject, Objects, Part, Reader};
 
 /// The headers that also apply to the request for each object. Policies can have conditions on the first two.
-const PASSED_ON: [&str; 4] = [
+const PASSED_ON: [&str; 5] = [
     "referer",
     "user-agent",
     "x-amz-expected-bucket-owner",
     "x-cairn-as-of",
+    "x-cairn-allow-incomplete",
 ];
 /// An estimate of what the ZIP directory keeps in memory for an entry: a fixed part, and copies of the name.
 const ENTRY_BYTES: usize = 400;

@@ -5,6 +5,7 @@ use cairn_api::routes;
 use cairn_s3::{BucketName, ObjectKey, S3Error, Timestamp, as_of};
 use cairn_service::access::{BucketRequest, Intent, Listed, Listing};
 use cairn_service::buckets::{RestoreBucket, RestoreCursor, RestorePoint, Restored as Outcome};
+use cairn_service::past::IfIncomplete;
 
 use super::call::Call;
 use super::continuation;
@@ -16,6 +17,7 @@ pub(super) async fn restore(call: Call<routes::RestoreBucket>) -> ApiResult<Rest
         began,
         prefix,
         plain_prefix,
+        allow_incomplete,
         after,
         dry_run,
     } = call.document("a restoration")?;
@@ -28,7 +30,8 @@ pub(super) async fn restore(call: Call<routes::RestoreBucket>) -> ApiResult<Rest
     };
     let bucket = BucketName::parse(&call.route.bucket)?;
     let request = BucketRequest::new(&call.origin, &bucket);
-    let access = service.open_bucket(&request).await?;
+    let mut access = service.open_bucket(&request).await?;
+    access.if_incomplete = IfIncomplete::allowed(allow_incomplete);
     let restore = RestoreBucket {
         to: RestorePoint::Time(to),
         began,

@@ -69,6 +69,7 @@ codes! {
     IllegalLocationConstraintException 400 "The specified location constraint is incompatible with the region-specific endpoint this request was sent to.";
     IllegalVersioningConfigurationException 400 "The Versioning element must be specified";
     IncompleteBody 400 "You did not provide the number of bytes specified by the Content-Length HTTP header";
+    IncompleteHistory 410 "Versions from that time may have expired or been deleted.";
     InsufficientStorage 507 "The cluster has no free space for this data: its disks have reached their reserve (--keep-free). `cairn status` says how to free space.";
     InternalError 500 "We encountered an internal error. Please try again.";
     InvalidAccessKeyId 403 "The AWS Access Key Id you provided does not exist in our records.";

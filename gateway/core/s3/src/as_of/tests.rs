@@ -93,7 +93,7 @@ fn the_time_is_in_a_header_or_in_the_query() {
 
 #[test]
 fn the_future_is_refused_with_the_time_of_the_server() {
-    let later = ask(Op::GetObject, "GET", "/b/k", "2026-12-22T16:25:03.001Z");
+    let later = ask(Op::GetObject, "GET", "/b/k", "2026-12-22T16:25:05.001Z");
     let refused = later.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
     assert_eq!(

@@ -167,6 +167,7 @@ fn of_owner(
         opened: Arc::new(opened),
         entry: Entry::Other,
         is_current: true,
+        if_incomplete: crate::past::IfIncomplete::Fail,
     }
 }
 

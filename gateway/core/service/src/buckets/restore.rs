@@ -8,13 +8,12 @@
 //! | none | an object | adds a delete marker | second |
 //!
 //! A new name may hold the only readable copy of an old object. So the second phase deletes nothing if a copy has failed, or
-//! if an old version may be [missing](history).
+//! if an old version may be gone. Such a restoration begins only if the caller allows an incomplete past.
 //!
 //! All versions stay in the bucket, so a restoration can be undone by another one. It can be repeated
 //! after an interruption. What clients write or delete while it runs is kept.
 
 mod encryption;
-mod history;
 mod object;
 mod step;
 
@@ -22,13 +21,13 @@ use std::collections::BTreeSet;
 
 use cairn_boxed::boxed;
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::find_version::Which;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use self::history::History;
 pub use self::object::EditMetadata;
 use self::step::Step;
 use crate::access::ListParameters;
@@ -79,7 +78,6 @@ pub struct RestoreCursor {
     deletions_after: Option<String>,
     /// Whether a copy has failed.
     has_failed: bool,
-    history: History,
     /// What a dry run has pretended to write.
     planned: PlannedUsage,
 }
@@ -143,6 +141,8 @@ pub enum Restored {
 }
 
 const COPY_FAILED: &str = "Nothing is deleted, because some objects could not be restored.";
+const MISSING: &str =
+    "Nothing is deleted, because versions from that time may have expired or been deleted.";
 const INCOMPLETE: &str = "Nothing is deleted, because the snapshot is incomplete.";
 
 impl Service {
@@ -171,6 +171,8 @@ impl Service {
                 );
                 Err(S3Error::because(Code::InvalidArgument, message))
             }
+            // The restoration finds out whether that concerns its own keys.
+            Err(error) if error.code() == Code::IncompleteHistory => Ok(()),
             found => found.map(drop),
         }
     }
@@ -215,9 +217,6 @@ impl Service {
         cursor: &mut RestoreCursor,
         done: &mut Vec<(ObjectKey, Result<Restored, S3Error>)>,
     ) -> Result<bool, S3Error> {
-        if !self.prepare_restore(access, restore, cursor).await? {
-            return Ok(true);
-        }
         let (changed, mut next) = self.changed_keys(access, restore, &cursor.after).await?;
         let end = self.clock.monotonic() + tuning::RESTORE_CALL_TIME;
         let mut batches = changed.chunks(tuning::RESTORED_AT_ONCE).peekable();
@@ -283,27 +282,6 @@ impl Service {
         }
     }
 
-    /// Does a part of what has to precede the deletions. Returns whether [`Service::restore_keys`] can follow without a long
-    /// wait.
-    ///
-    /// # Errors
-    /// `ServiceUnavailable`.
-    #[boxed]
-    pub async fn prepare_restore(
-        &self,
-        access: &BucketAccess,
-        restore: &RestoreBucket<'_>,
-        cursor: &mut RestoreCursor,
-    ) -> Result<bool, S3Error> {
-        match restore.to {
-            RestorePoint::Time(time) if cursor.phase == Phase::Deleting && !cursor.has_failed => {
-                self.read_history(access, restore.prefix, time, &mut cursor.history)
-                    .await
-            }
-            RestorePoint::Time(_) | RestorePoint::Snapshot(_) => Ok(true),
-        }
-    }
-
     /// Does the present phase for some keys at the same time. Returns one outcome for each key.
     #[boxed]
     pub async fn restore_keys(
@@ -352,20 +330,28 @@ impl Service {
         &self,
         access: &BucketAccess,
         restore: &RestoreBucket<'_>,
-        cursor: &mut RestoreCursor,
+        cursor: &RestoreCursor,
     ) -> Result<Option<&'static str>, S3Error> {
         if cursor.has_failed {
             return Ok(Some(COPY_FAILED));
         }
-        if let RestorePoint::Snapshot(id) = &restore.to {
-            let alias = BucketSnapshotAlias {
-                bucket: &access.bucket().name,
-                name: &id.name,
-            };
-            return Ok(self.is_incomplete(alias).await?.then_some(INCOMPLETE));
+        match &restore.to {
+            RestorePoint::Snapshot(id) => {
+                let alias = BucketSnapshotAlias {
+                    bucket: &access.bucket().name,
+                    name: &id.name,
+                };
+                Ok(self.is_incomplete(alias).await?.then_some(INCOMPLETE))
+            }
+            RestorePoint::Time(time) => {
+                // During an upgrade, the store does not record removals yet.
+                let is_recorded = self.path.views.has_level(LEVEL_OF_SAFE_DEFAULTS).await?;
+                let period = self
+                    .incomplete_period(access, restore.prefix, *time)
+                    .await?;
+                Ok((!is_recorded || period.is_some()).then_some(MISSING))
+            }
         }
-        while !self.prepare_restore(access, restore, cursor).await? {}
-        Ok(cursor.history.doubt())
     }
 }
 

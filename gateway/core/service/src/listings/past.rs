@@ -4,31 +4,34 @@ use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
 use crate::objects::check_time;
-use crate::{Service, bucket_snapshots};
+use crate::{BucketAccess, Service, bucket_snapshots};
 
 impl Service {
     /// Queries a page of a listing of the past. The metadata ends a page early after many keys that did
     /// not exist at that time, so several queries may be necessary before there is anything to show.
     ///
     /// # Errors
-    /// `InvalidArgument` for a time that the bucket does not know; `ServiceUnavailable`.
+    /// `InvalidArgument` for a time that the bucket does not know; `IncompleteHistory`; `ServiceUnavailable`.
     pub(super) async fn past_objects(
         &self,
-        bucket: &wire::Bucket,
+        access: &BucketAccess,
         mut query: wire::ListObjects,
         time: Option<Timestamp>,
     ) -> Result<wire::ListAnswer, S3Error> {
         if time.is_some() && query.snapshot.is_some() {
             return Err(bucket_snapshots::has_no_past());
         }
-        if time.is_some() {
+        let bucket = access.bucket();
+        (query.as_of_ms, query.snapshot) = access.past_state(time);
+        if let Some(time_ms) = query.as_of_ms {
+            self.await_time(time_ms).await?;
             self.require_imported(bucket, "a listing of the past")
                 .await?;
         }
-        query.as_of_ms = time.map(Timestamp::millis);
         loop {
             let answer = self.path.metadata.objects(query.clone()).await?;
             check_time(bucket, answer.earliest_ms)?;
+            access.if_incomplete.check(answer.incomplete.as_deref())?;
             let is_empty = answer.objects.is_empty() && answer.common_prefixes.is_empty();
             if !is_empty || !answer.truncated {
                 return Ok(answer);

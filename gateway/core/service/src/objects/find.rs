@@ -270,9 +270,10 @@ impl Service {
             }
         }
         let bucket = answer.bucket.take();
+        let complete = request.if_incomplete.check(answer.incomplete.as_deref());
         let looked = match &answer.object {
             // The bucket does not know the object of that time, or it is in the other store.
-            _ if answer.earliest_ms != 0 || is_elsewhere => Existing::Unknown,
+            _ if answer.earliest_ms != 0 || complete.is_err() || is_elsewhere => Existing::Unknown,
             Some(marker) if marker.delete_marker && !matches!(version, Version::Id(_)) => {
                 Existing::Missing
             }
@@ -282,7 +283,7 @@ impl Service {
         let intent = Intent::read(key, version, Facet::Content, looked);
         self.decide(&access, &intent, Purpose::Access).await?;
         check_time(access.bucket(), answer.earliest_ms)?;
-        Ok((access, answer, is_elsewhere))
+        complete.map(|()| (access, answer, is_elsewhere))
     }
 
     /// Finds a version for work of the store itself, which needs no permission. Returns `None` if there is no such
@@ -329,6 +330,9 @@ impl Service {
         query: wire::FindObject,
         version: Version,
     ) -> Result<wire::FoundAnswer, S3Error> {
+        if let Version::AsOf(time) = version {
+            self.await_time(time.millis()).await?;
+        }
         let query = wire::FindVersion {
             bucket: query.bucket,
             key: query.key,
@@ -384,7 +388,14 @@ impl Service {
             // Whether the object exists is unknown, so it must not count as missing.
             Err(failed) if failed.status() >= 500 => return row,
             // The bucket does not know the object of that time.
-            Err(refused) if refused.code() == Code::InvalidArgument => Existing::Unknown,
+            Err(refused)
+                if matches!(
+                    refused.code(),
+                    Code::InvalidArgument | Code::IncompleteHistory
+                ) =>
+            {
+                Existing::Unknown
+            }
             Err(_) => Existing::Missing,
         };
         self.decide(access, &about.intent(key, version, object), purpose)
@@ -500,6 +511,7 @@ impl Service {
             None => self.query_version(query, version).await?,
         };
         check_time(bucket, answer.earliest_ms)?;
+        access.if_incomplete.check(answer.incomplete.as_deref())?;
         // Another bucket may have got the name.
         let is_same = answer.bucket.is_some_and(|found| found.id == bucket.id);
         Ok(answer.object.filter(|_| is_same).map(|object| *object))
@@ -547,7 +559,8 @@ pub fn check_time(bucket: &wire::Bucket, earliest_ms: u64) -> Result<(), S3Error
         return Err(bucket_snapshots::gone());
     }
     let earliest = Timestamp::from_millis(earliest_ms).to_iso8601();
-    let message = if bucket.versioning() == Versioning::Enabled {
+    // Under an alias, a bucket appears to have no versioning.
+    let message = if bucket.versioning() == Versioning::Enabled || bucket.versioned_since_ms != 0 {
         format!("The bucket knows its objects only as they were since {earliest}.")
     } else {
         "The bucket has no versioning, so it does not keep its past.".to_owned()

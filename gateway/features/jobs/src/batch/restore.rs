@@ -6,6 +6,7 @@ use cairn_job_runner::Effect;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::access::Listed;
 use cairn_service::buckets::{RestoreBucket, RestoreCursor, RestorePoint, Restored};
+use cairn_service::past::IfIncomplete;
 use cairn_service::{BucketAccess, Service};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
@@ -26,6 +27,9 @@ pub(super) struct Specification {
     /// The name of a snapshot of the bucket, instead of a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     snapshot: Option<String>,
+    /// Whether the remaining versions are restored although versions from that time may be gone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    allow_incomplete: bool,
 }
 
 /// The cursor of a job for a prefix.
@@ -158,12 +162,12 @@ impl Specification {
     async fn restore_listed(
         &self,
         work: &Work<'_>,
-        access: &BucketAccess,
         restore: &RestoreBucket<'_>,
     ) -> Result<Step, S3Error> {
         let objects = &self.objects;
         let phase = |cursor| Phase {
             restore,
+            if_incomplete: IfIncomplete::allowed(self.allow_incomplete),
             cursor: Mutex::new(cursor),
         };
         match work
@@ -175,14 +179,7 @@ impl Specification {
                 let has_failed = work.failed > 0 || !done.tally.failures.is_empty();
                 done.into_first_step(objects, RestoreCursor::of_deletions(has_failed))
             }
-            Pass::Second { second, mut state } => {
-                if !work
-                    .service
-                    .prepare_restore(access, restore, &mut state)
-                    .await?
-                {
-                    return Step::onward(&Pass::Second { second, state }, Tally::default());
-                }
+            Pass::Second { second, state } => {
                 let deleting = phase(state);
                 let done = advance(work, objects, &deleting, second).await?;
                 let state = deleting.cursor.into_inner();
@@ -211,6 +208,7 @@ fn is_change(outcome: &Outcome) -> bool {
 /// A phase of the restoration of a list.
 struct Phase<'a> {
     restore: &'a RestoreBucket<'a>,
+    if_incomplete: IfIncomplete,
     cursor: Mutex<RestoreCursor>,
 }
 
@@ -219,11 +217,10 @@ impl Operation for Phase<'_> {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         let keys: Vec<_> = items.iter().map(|item| item.key.clone()).collect();
         let mut cursor = self.cursor.lock().await;
-        let restored =
-            batch
-                .work
-                .service
-                .restore_keys(&batch.access, self.restore, &mut cursor, &keys);
+        let mut access = batch.access.clone();
+        access.if_incomplete = self.if_incomplete;
+        let service = batch.work.service;
+        let restored = service.restore_keys(&access, self.restore, &mut cursor, &keys);
         restored.await.into_iter().map(outcome).collect()
     }
 }
@@ -250,9 +247,9 @@ impl Specified for Specification {
             return Err(invalid("a restoration chooses the versions itself"));
         }
         if let Some(name) = &self.snapshot {
-            if !self.to.is_empty() || self.objects.is_list() {
+            if !self.to.is_empty() || self.objects.is_list() || self.allow_incomplete {
                 return Err(invalid(
-                    "a snapshot is restored without a time and without a list",
+                    "a snapshot is restored without a time, a list or allow_incomplete",
                 ));
             }
             let access = self.objects.access(service, origin).await?;
@@ -276,14 +273,20 @@ impl Specified for Specification {
         }
         // A live import hides its whole period, and has the better explanation.
         service.require_imported(access.bucket(), "the job").await?;
-        service.check_restore_time(&access, self.time()?).await
+        service.check_restore_time(&access, self.time()?).await?;
+        if self.allow_incomplete || self.objects.is_list() {
+            return Ok(());
+        }
+        let period = service.incomplete_period(&access, &self.objects.prefix, self.time()?);
+        IfIncomplete::Fail.check(period.await?.as_deref())
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
-        let access = self.objects.access(work.service, work.origin).await?;
+        let mut access = self.objects.access(work.service, work.origin).await?;
+        access.if_incomplete = IfIncomplete::allowed(self.allow_incomplete);
         let restore = self.restoration(work, &access).await?;
         if self.objects.is_list() {
-            self.restore_listed(work, &access, &restore).await
+            self.restore_listed(work, &restore).await
         } else {
             self.restore_all(work, &access, &restore).await
         }

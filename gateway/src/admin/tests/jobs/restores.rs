@@ -212,7 +212,12 @@ async fn a_deleted_version_is_not_taken_for_absence() {
     must(&site, Method::DELETE, "/bucket/a?versionId=null", "").await;
     let planned = async |prefix: &str| {
         let objects = json!({"bucket": "bucket", "prefix": prefix});
-        let job = json!({"kind": "restore", "specification": {"objects": objects, "to": to}});
+        let mut job = json!({"kind": "restore", "specification": {"objects": objects, "to": to}});
+        if prefix.is_empty() {
+            let refused = site.call(Method::POST, "/v1/jobs", job.to_string()).await;
+            assert_eq!(refused.status, 410, "{}", refused.text());
+            job["specification"]["allow_incomplete"] = true.into();
+        }
         let (changes, _) = dry_run(&site, &job).await;
         changes.iter().map(|one| one.action).collect::<Vec<_>>()
     };

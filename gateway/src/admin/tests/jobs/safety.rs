@@ -290,13 +290,16 @@ fn job(run: Run, time: &str) -> Value {
     let all = json!({"bucket": "bucket"});
     let (kind, specification) = match run {
         Run::RestoreSnapshot => ("restore", json!({"objects": all, "snapshot": "monday"})),
-        Run::RestoreTime => ("restore", json!({"objects": all, "to": time})),
+        Run::RestoreTime => (
+            "restore",
+            json!({"objects": all, "to": time, "allow_incomplete": true}),
+        ),
         Run::RestoreList => {
             // The names that would be deleted come first.
             let list = names().into_iter().rev().collect::<Vec<_>>().join("\n");
             (
                 "restore",
-                json!({"objects": {"bucket": "bucket", "list": {"text": list}}, "to": time}),
+                json!({"objects": {"bucket": "bucket", "list": {"text": list}}, "to": time, "allow_incomplete": true}),
             )
         }
         Run::Move => (

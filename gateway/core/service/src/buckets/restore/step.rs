@@ -257,6 +257,7 @@ impl Service {
         };
         let answer = self.path.metadata.find_version(query).await?;
         check_time(access.bucket(), answer.earliest_ms)?;
+        access.if_incomplete.check(answer.incomplete.as_deref())?;
         Ok(answer.object.map(|object| *object))
     }
 }
