@@ -4,10 +4,10 @@
 use cairn_state::keyspace::annotation::AnnotationKey;
 use cairn_state::keyspace::bucket::{BucketKey, BucketSettingKey};
 use cairn_state::keyspace::bucket_snapshot::{BucketSnapshotKey, BucketSnapshotTombstoneKey};
-use cairn_state::keyspace::change::ChangeKey;
+use cairn_state::keyspace::change::{ChangeKey, ReaderKey};
 use cairn_state::keyspace::deletion::DeletionKey;
 use cairn_state::keyspace::encryption_key::EncryptionKeyKey;
-use cairn_state::keyspace::job::JobKey;
+use cairn_state::keyspace::job::{JobKey, JobPageKey};
 use cairn_state::keyspace::object::{InlineKey, ObjectKey};
 use cairn_state::keyspace::replication::{ReplicaKey, TargetKey};
 use cairn_state::keyspace::round::{KeptKey, OwedKey, QueuedKey};
@@ -28,7 +28,7 @@ const REPLACEABLE: [u8; 5] = [
 ];
 
 /// The other kinds of rows that can be the last record of a name or of contents.
-const NAMING: [u8; 18] = [
+const NAMING: [u8; 19] = [
     InlineKey::PREFIX,
     BucketKey::PREFIX,
     BucketSnapshotKey::PREFIX,
@@ -37,6 +37,7 @@ const NAMING: [u8; 18] = [
     RecordKey::PREFIX,
     DeletionKey::PREFIX,
     JobKey::PREFIX,
+    JobPageKey::PREFIX,
     ReplicaKey::PREFIX,
     TargetKey::PREFIX,
     site::SharedBucketKey::PREFIX,
@@ -48,6 +49,9 @@ const NAMING: [u8; 18] = [
     OwedKey::PREFIX,
     KeptKey::PREFIX,
 ];
+
+/// The shared documents that name a bucket or objects, and are deleted some time after the bucket.
+const NAMING_DOCUMENTS: [&str; 3] = ["compression/", "imports/", "snapshots/schedules/"];
 
 fn kind_of(key: &[u8]) -> u8 {
     key.first().copied().unwrap_or_default()
@@ -93,6 +97,13 @@ impl<'a> DeletionWatch<'a> {
                 !keys.any(|key| kind_of(key) == ObjectKey::PREFIX)
             }
             Change::Delete if kind == ChangeKey::PREFIX => self.is_record_of_deletion(key),
+            Change::Delete if kind == ReaderKey::PREFIX => {
+                ReaderKey::decode(key).is_ok_and(|key| {
+                    NAMING_DOCUMENTS
+                        .iter()
+                        .any(|start| key.0.starts_with(start))
+                })
+            }
             Change::Delete => REPLACEABLE.contains(&kind) || NAMING.contains(&kind),
         }
     }

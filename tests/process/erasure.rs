@@ -2,6 +2,7 @@
 //! deleted, overwritten, aborted or expired, with restarts in between. After `cairn admin purge` no file may hold them.
 
 mod markers;
+mod names;
 mod objects;
 
 use std::path::{Path, PathBuf};

@@ -1,13 +1,14 @@
-//! Deletes the records of commits whose tokens have expired.
+//! Deletes the records of commits whose tokens have expired, old jobs, and other rows that have outlived their purpose.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_rpc::MetadataError;
 use cairn_state::query;
-use cairn_wire::metadata::ExpireTokens;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{ExpireTokens, Refusal};
 
 use super::leader_task::{LeaderTask, StepError};
 use crate::replica::Replica;
@@ -45,14 +46,19 @@ impl LeaderTask for TokenExpiry {
     async fn step(&mut self) -> Result<Duration, StepError> {
         let view = self.metadata.linearizable_view().await?;
         let rows = query::expired_tokens(view.as_ref(), self.after.as_deref());
+        let is_upgrading = matches!(query::cluster_row(view.as_ref()), Ok(Some(row)) if !row.has_level(LEVEL_OF_SAFE_DEFAULTS));
         drop(view);
         let rows = rows.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
         self.after = rows.last().cloned();
         if rows.is_empty() {
-            return Ok(EVERY);
+            // A purge is possible as soon as the level has risen, and must not find the records of earlier levels.
+            return Ok(if is_upgrading { Self::POLL } else { EVERY });
         }
         let command = Command::ExpireTokens(ExpireTokens { rows });
-        self.metadata.propose(0, 0, command).await?;
+        if self.metadata.propose(0, 0, command).await?.refusal() != Refusal::None {
+            self.after = None;
+            return Ok(EVERY);
+        }
         Ok(PAUSE)
     }
 }

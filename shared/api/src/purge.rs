@@ -28,7 +28,7 @@ pub struct PurgeProgress {
 /// Something that can hold deleted data after a purge.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DeletedDataHolder {
-    /// `change-log`, `versions`, `leases`, `holds`, `receipts`, `jobs`, `sites`, `restores`, `set-aside`, `deletion-records`,
+    /// `change-log`, `versions`, `leases`, `holds`, `receipts`, `jobs`, `omissions`, `sites`, `restores`, `set-aside`, `accounts`,
     /// `removed-disks`, `backups` or `free-blocks`. Later releases may add kinds.
     pub kind: String,
     /// What it holds, and how to remove that.

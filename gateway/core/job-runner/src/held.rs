@@ -417,7 +417,10 @@ impl Held<'_> {
         }
         self.progress.add(&step);
         self.progress.report = self.report.length();
+        // A permanent job never expires, and the pages of an earlier pass name objects.
+        let is_clean_pass = matches!(step.next, Next::Rest { .. }) && self.progress.report == 0;
         self.store_progress(wire::StepJob {
+            dropped: Vec::from_iter(is_clean_pass.then_some(pages::REPORT)),
             page: last,
             rests_until_ms: match step.next {
                 Next::Rest { until, .. } => until.millis().max(1),

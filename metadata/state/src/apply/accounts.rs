@@ -110,7 +110,7 @@ fn remove_key(
     txn.delete(&key);
     let stamp = changes::stamp(txn, context);
     let deleted = (deletion::ACCESS_KEY, access_key.clone());
-    stamps::note_deletion(txn, (owner.id, owner.row), deleted, stamp)?;
+    stamps::note_deletion(txn, context, (owner.id, owner.row), deleted, stamp)?;
     let event = ChangeEvent::AccessKeyDeleted;
     owner.log(txn, context, stamp, event, (0, access_key))
 }
@@ -142,7 +142,7 @@ fn store(
     );
     let event = if record.document.is_empty() {
         if txn.get(&key)?.is_some() {
-            stamps::note_deletion(txn, (owner.id, owner.row), named.clone(), stamp)?;
+            stamps::note_deletion(txn, context, (owner.id, owner.row), named.clone(), stamp)?;
         }
         txn.delete(&key);
         ChangeEvent::RecordDeleted

@@ -5,6 +5,7 @@
 mod operations;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{RowVersion, limits};
 use cairn_wire::commits::RefusedOperation;
@@ -14,7 +15,7 @@ use cairn_wire::metadata::{
 
 use self::operations::{LoggedChange, OpenCommit};
 use super::usage::UsageBefore;
-use super::{Context, Stop, Transaction, buckets, malformed, objects, refuse};
+use super::{Context, Stop, Transaction, buckets, expired_records, malformed, objects, refuse};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::ChangeKey;
 use crate::keyspace::chunk::ChunkKey;
@@ -88,7 +89,7 @@ fn carry_out(
             return refuse(Refusal::TooMany);
         }
     }
-    usage.check_quotas(txn, &bucket)?;
+    usage.check_quotas(txn, context, &bucket)?;
     number(txn, changes);
     Ok(CommitRecord {
         parameters: command.parameters,
@@ -147,7 +148,7 @@ fn to_bytes(position: RowVersion) -> Bytes {
     Bytes::copy_from_slice(&position.to_bytes())
 }
 
-/// Deletes the records of expired tokens.
+/// Deletes the records of expired tokens, and other expired rows.
 pub(super) fn expire_tokens(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -159,6 +160,9 @@ pub(super) fn expire_tokens(
     for row in &command.rows {
         match CommitTokenKey::decode(row) {
             Ok(key) if key.has_expired(context.now_ms) => txn.delete(&key),
+            Err(_) if context.has_level(LEVEL_OF_SAFE_DEFAULTS) => {
+                expired_records::delete(txn, context, row)?;
+            }
             _ => return malformed("the row is not that of an expired token"),
         }
     }

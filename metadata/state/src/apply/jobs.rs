@@ -16,6 +16,7 @@ use super::{
     ApplyError, Context, Stop, Transaction, bucket_snapshots, malformed, refuse, reply_with,
 };
 use crate::keyspace::KeyKind as _;
+use crate::keyspace::bucket::{BucketKey, BucketNameKey};
 use crate::keyspace::job::{JobKey, JobPageKey, JobPageRow};
 use crate::keyspace::session::SessionKey;
 
@@ -65,7 +66,13 @@ pub(super) fn submit(
         return refuse(Refusal::InUse);
     }
     make_room(txn)?;
+    let target = match txn.get(&BucketNameKey(command.target_bucket))? {
+        Some(named) => txn.get(&BucketKey(named.id))?,
+        None => None,
+    };
+    let fork = target.filter(|bucket| bucket.fork_job == command.name);
     let job = Job {
+        fork_bucket: fork.map_or(0, |bucket| bucket.id),
         name: command.name,
         kind: command.kind,
         specification: command.specification,
@@ -113,13 +120,16 @@ fn make_room(txn: &mut Transaction<'_>) -> Result<(), Stop> {
     }
     let ended = jobs.into_iter().filter(|(_, job)| job.ended_ms != 0);
     match ended.min_by_key(|(_, job)| job.ended_ms) {
-        Some((key, _)) => {
-            drop_pages(txn, &JobPageKey::of_job(&key.0))?;
-            txn.delete(&key);
-            Ok(())
-        }
+        Some((key, _)) => delete(txn, &key),
         None => refuse(Refusal::TooMany),
     }
+}
+
+/// Deletes a job with its pages.
+pub(super) fn delete(txn: &mut Transaction<'_>, key: &JobKey) -> Result<(), Stop> {
+    drop_pages(txn, &JobPageKey::of_job(&key.0))?;
+    txn.delete(key);
+    Ok(())
 }
 
 fn drop_pages(txn: &mut Transaction<'_>, prefix: &[u8]) -> Result<(), Stop> {
@@ -173,9 +183,26 @@ pub(super) fn step(
     job.changed_ms = context.now_ms;
     txn.put(&key, &job);
     bucket_snapshots::release(txn, &job)?;
+    update_fork(txn, &job)?;
     Ok(reply_with(
         u64::from(holds) + u64::from(holds && is_interrupted),
     ))
+}
+
+/// Makes a fork name its job for as long as the job is open. Every request reads the row of its bucket, so gateways need
+/// no other query. A failed job can be resumed.
+fn update_fork(txn: &mut Transaction<'_>, job: &Job) -> Result<(), Stop> {
+    let name = if job.ended_ms == 0 {
+        job.name.as_str()
+    } else {
+        ""
+    };
+    let key = BucketKey(job.fork_bucket);
+    if let Some(mut bucket) = txn.get(&key)?.filter(|bucket| bucket.fork_job != name) {
+        name.clone_into(&mut bucket.fork_job);
+        txn.put(&key, &bucket);
+    }
+    Ok(())
 }
 
 fn page_of(series: u32, number: u32) -> Result<(u8, u32), Stop> {
@@ -236,5 +263,6 @@ pub(super) fn steer(
     job.changed_ms = context.now_ms;
     txn.put(&key, &job);
     bucket_snapshots::release(txn, &job)?;
+    update_fork(txn, &job)?;
     Ok(Reply::default())
 }

@@ -6,11 +6,12 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::{RowVersion, limits};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{DeletedAnnotation, Stamps};
 
-use super::{Stop, Transaction};
+use super::{Context, Stop, Transaction};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::deletion::{DeletionKey, DeletionRow};
 use crate::keyspace::object::ObjectRow;
@@ -71,13 +72,16 @@ pub(super) fn note_deleted_annotation(row: &mut ObjectRow, name: &str, stamp: Op
 
 /// Notes the deletion of a record, an access key or a bucket of an account, and forgets the oldest one if there are too
 /// many. The caller writes the row of the account.
+///
+/// Nothing reads these rows, because sites have their own tombstones. Only the entries of earlier levels still write them.
 pub(super) fn note_deletion(
     txn: &mut Transaction<'_>,
+    context: &Context,
     (id, account): (&str, &mut AccountRow),
     (kind, name): (u32, String),
     stamp: Option<RowVersion>,
 ) -> Result<(), Stop> {
-    let Some(stamp) = stamp else {
+    let Some(stamp) = stamp.filter(|_| !context.has_level(LEVEL_OF_SAFE_DEFAULTS)) else {
         return Ok(());
     };
     let forgotten = account.forgotten.get_or_insert_default();

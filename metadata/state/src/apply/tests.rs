@@ -14,6 +14,7 @@ mod disk_removal;
 mod disk_states;
 mod encryption;
 mod encryption_keys;
+mod expired_records;
 mod garbage;
 mod generation;
 mod history;

@@ -45,7 +45,7 @@ pub(super) fn put(
     let stamp = changes::stamp(txn, context);
     let mut changed_keys = vec![user.access_key.clone()];
     if let Some(old) = known.as_mut() {
-        changed_keys.extend(remove_replaced_key(txn, &user, old, stamp)?);
+        changed_keys.extend(remove_replaced_key(txn, context, &user, old, stamp)?);
     }
     hooks::on_account(txn, context, AccountEvent::Numbering(&mut user))?;
     user.number = match (&known, context.has_stamps()) {
@@ -80,8 +80,8 @@ pub(super) fn put(
     }
     log(txn, context, (stamp, event, id.clone()), origin)?;
     if replaces_root_keys {
-        join_tokens::revoke_all(txn, context)?;
-        let targets = [("account", id), ("access-key", key.0)];
+        let revoked = join_tokens::revoke_all(txn, context)?;
+        let targets = [("account", id), ("access-key", key.0), revoked];
         audit_events::record(txn, context, "ReplaceRootKeys", &targets)?;
     }
     Ok(reply_with(domain))
@@ -90,6 +90,7 @@ pub(super) fn put(
 /// Removes the access key that the root user of an account has had, if it gets another one. Returns the removed one.
 fn remove_replaced_key(
     txn: &mut Transaction<'_>,
+    context: &Context,
     user: &User,
     account: &mut AccountRow,
     stamp: Option<RowVersion>,
@@ -107,7 +108,7 @@ fn remove_replaced_key(
     }
     txn.delete(&key);
     let deleted = (deletion::ACCESS_KEY, key.0.clone());
-    stamps::note_deletion(txn, (&user.id, account), deleted, stamp)?;
+    stamps::note_deletion(txn, context, (&user.id, account), deleted, stamp)?;
     Ok(Some(key.0))
 }
 
@@ -236,7 +237,7 @@ pub(super) fn remove(
         ..known.unwrap_or_default()
     };
     let deleted = (deletion::ACCESS_KEY, key.0);
-    stamps::note_deletion(txn, (&user.id, &mut account), deleted, stamp)?;
+    stamps::note_deletion(txn, context, (&user.id, &mut account), deleted, stamp)?;
     let is_root = user.user.is_empty();
     if is_root {
         account.access_key.clear();

@@ -28,6 +28,7 @@ pub(crate) fn find(rows: &Rows<'_>, query: &GetCommit) -> Result<CommitAnswer, A
 pub(crate) fn expired(rows: &Rows<'_>, after: Option<&[u8]>) -> Result<Vec<Bytes>, ApplyError> {
     let now_ms = rows.get(&CountersKey)?.unwrap_or_default().time_ms;
     let all = [CommitTokenKey::PREFIX];
+    let after = after.filter(|key| key.starts_with(&all));
     let from = after.map_or(Bound::Included(all.as_slice()), Bound::Excluded);
     let mut keys = Vec::new();
     for row in rows.scan_from::<CommitTokenKey>(from, &all) {

@@ -186,7 +186,7 @@ fn change(state: &mut State, document: &str, removed: &[&str]) -> Reply {
 
 #[test]
 fn records_keys_and_buckets_leave_the_stamps_of_their_deletion() {
-    let mut state = State::with_versioning(Versioning::Enabled);
+    let mut state = State::with_versioning_at(27, Versioning::Enabled);
     change(&mut state, "{}", &[]);
     let record = RecordKey {
         account: "alice".into(),

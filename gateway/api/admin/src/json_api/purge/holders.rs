@@ -14,12 +14,12 @@ const FIRST_GENERATION: u32 = 1;
 /// The holders that no store can rule out.
 const ALWAYS: [(&str, &str); 4] = [
     (
-        "deletion-records",
-        "Each account records the names of its last 10,000 deleted buckets, users and access keys.",
+        "accounts",
+        "A removed account keeps its ID, display name and email address, and a deleted KMS key keeps its ID. Policies and rate limits name deleted buckets, users and access keys until you change them.",
     ),
     (
         "removed-disks",
-        "Disks and nodes that were removed from the store keep readable shards until you wipe them.",
+        "Removed disks that lack the file `cairn-erased` keep readable shards until you wipe them.",
     ),
     (
         "backups",
@@ -40,6 +40,16 @@ async fn has_document(service: &Service, prefix: &str) -> Result<bool, S3Error> 
     Ok(!page.readers.is_empty())
 }
 
+async fn has_jobs(service: &Service) -> Result<bool, S3Error> {
+    let first_page = wire::ListJobs {
+        limit: cairn_model::limits::JOBS_PER_ANSWER,
+        ..wire::ListJobs::default()
+    };
+    let jobs = service.cluster().path.metadata.jobs(first_page).await?.jobs;
+    // The few permanent jobs are named after their kinds.
+    Ok(jobs.iter().any(|job| job.name != job.kind))
+}
+
 /// Lists the holders that exist in this store, followed by [`ALWAYS`].
 pub(super) async fn find(
     service: &Service,
@@ -52,15 +62,10 @@ pub(super) async fn find(
         "The names and digests of all changes since {}. `cairn admin change-log keep` shortens the retention.",
         log.oldest.unwrap_or_default()
     );
-    let has_holds = has_document(service, "backups/holds/").await?;
+    let has_holds = has_document(service, cairn_backup_jobs::HOLDS).await?;
     let has_receipts = has_document(service, "receipts/logs/").await?;
-    let first_page = wire::ListJobs {
-        limit: cairn_model::limits::JOBS_PER_ANSWER,
-        ..wire::ListJobs::default()
-    };
-    // The few permanent jobs are named after their kinds.
-    let jobs = metadata.jobs(first_page).await?.jobs;
-    let has_jobs = jobs.iter().any(|job| job.name != job.kind);
+    let has_omissions = has_document(service, "imports/omissions/").await?;
+    let has_jobs = has_jobs(service).await?;
     let has_sites = !metadata.sites(wire::GetSites {}).await?.members.is_empty();
     let set_aside = cluster.status.health.iter().filter_map(|heard| {
         let report = heard.health.as_ref()?.purge.as_ref()?;
@@ -95,7 +100,12 @@ pub(super) async fn find(
         (
             "jobs",
             has_jobs,
-            "Jobs keep their prefixes, object lists and reports until newer jobs displace them.",
+            "Jobs keep their prefixes, object lists and reports for 30 days after they are done or cancelled. Failed jobs stay until you cancel them, and imports while they have open omissions.",
+        ),
+        (
+            "omissions",
+            has_omissions,
+            "The omissions of imports name objects and users. `cairn admin omission list` shows them, and removes those of deleted buckets.",
         ),
         (
             "sites",
