@@ -305,6 +305,33 @@ fn unencrypted_objects_are_found_completely_or_the_search_fails() {
 }
 
 #[test]
+fn an_open_upload_without_encryption_fails_the_search_for_unencrypted_objects() {
+    let site = Site::new(1);
+    let server = site.start();
+    make_bucket(&server.client, "docs");
+    let begin = |path: &str| Call::new("POST", path).query("uploads", "");
+    let encrypted = begin("docs/a/safe").header("x-amz-server-side-encryption", "AES256");
+    send(&server.client, &encrypted);
+    let all = "find --unencrypted --versions --all-accounts";
+    must_run(&mut cairn(&server, all));
+
+    send(&server.client, &begin("docs/b/clear"));
+    for words in [all, "find --unencrypted s3://docs/b/"] {
+        let said = must_fail(&mut cairn(&server, words));
+        assert!(said.contains("docs has open multipart uploads"), "{said}");
+    }
+    must_run(&mut cairn(&server, "find --unencrypted s3://docs/a/"));
+    must_run(&mut cairn(&server, "find --all-accounts"));
+    let listed = must_run(&mut cairn(
+        &server,
+        "admin bucket abort-uploads docs --dry-run",
+    ));
+    assert!(listed.contains("b/clear"), "{listed}");
+    must_run(&mut cairn(&server, "admin bucket abort-uploads docs"));
+    must_run(&mut cairn(&server, all));
+}
+
+#[test]
 fn the_audit_log_names_objects_and_chunks_that_were_read() {
     let mut site = Site::new(1);
     let file = site.home().join("audit.log");

@@ -36,6 +36,7 @@ fn search(
     let output = TerminalOutput::default();
     let store = RemoteStore::new(&line, &output, store_options(&args.access, &line, None));
     let (mut importing, mut denied) = (BTreeSet::new(), BTreeSet::new());
+    let mut uploading = BTreeSet::new();
     let mut token: Option<String> = None;
     let mut has_matches = false;
     let mut has_shared_time = false;
@@ -46,7 +47,7 @@ fn search(
         for bucket in &page.importing {
             if importing.insert(bucket.clone()) {
                 output.note(&format!(
-                    "{bucket} is being imported. Objects that have not arrived are left out"
+                    "an import or a fork is still filling {bucket}, so objects are left out"
                 ));
             }
         }
@@ -57,6 +58,7 @@ fn search(
                 ));
             }
         }
+        uploading.extend(page.unencrypted_uploads.iter().cloned());
         if !has_shared_time && let Some(entry) = hidden_by_newer(&page.entries) {
             has_shared_time = true;
             output.note(&format!(
@@ -80,6 +82,21 @@ fn search(
     if let Some(text) = warning {
         output.note(&text);
     }
+    for bucket in &uploading {
+        output.note(&format!(
+            "{bucket} has open multipart uploads without encryption, or too many uploads to check. `cairn admin bucket abort-uploads {bucket} --dry-run` lists all its uploads"
+        ));
+    }
+    uploading.extend(denied.into_iter().chain(importing));
+    conclude(args, &output, uploading)
+}
+
+/// Names what an auditor's search has left out, and fails if that includes a part of a bucket.
+fn conclude(
+    args: &SearchArgs,
+    output: &TerminalOutput,
+    incomplete: BTreeSet<String>,
+) -> Result<(), Fatal> {
     // Other searches keep the exit status on which scripts rely.
     if !args.unencrypted && !args.all_accounts {
         return Ok(());
@@ -92,10 +109,7 @@ fn search(
     if args.unencrypted && !args.versions {
         output.note("only one version of each object was searched. --versions includes the others");
     }
-    review::conclude(
-        "these buckets were not searched completely",
-        denied.into_iter().chain(importing),
-    )
+    review::conclude("these buckets were not searched completely", incomplete)
 }
 
 /// Returns a version that was committed in the same millisecond as another version of its key.

@@ -90,6 +90,10 @@ pub struct CatalogPage {
     /// Buckets of the account that were not searched, because the caller may not list them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub denied: Vec<String>,
+    /// With `unencrypted`, the buckets that have open multipart uploads without encryption under the prefix, or too many
+    /// uploads to check. Their parts are on the disks, but are no entries.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unencrypted_uploads: Vec<String>,
     /// Whether the totals are final, and the page is full or the last one.
     pub complete: bool,
     /// Continues the search. It is null at the end.

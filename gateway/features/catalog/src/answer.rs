@@ -39,6 +39,7 @@ impl SearchCall<'_> {
             scanned: page.scanned,
             importing: page.importing,
             denied: page.denied,
+            unencrypted_uploads: page.unencrypted_uploads,
             complete: page.is_complete,
             token: page.next.map(|token| token.to_text(&request.parameters)),
         })

@@ -36,6 +36,8 @@ pub(crate) struct SearchPage {
     pub(crate) importing: Vec<String>,
     /// The buckets that the caller may not list.
     pub(crate) denied: Vec<String>,
+    /// The buckets that may have open uploads without encryption.
+    pub(crate) unencrypted_uploads: Vec<String>,
     pub(crate) is_complete: bool,
     pub(crate) next: Option<SearchToken>,
     /// Entries that later rows can still displace.
@@ -81,6 +83,10 @@ impl<'a> RunningScan<'a> {
 
     pub(crate) fn bucket(&self) -> &str {
         &self.token.from.bucket
+    }
+
+    pub(crate) fn is_at_start_of_bucket(&self) -> bool {
+        self.token.from.key.is_empty()
     }
 
     /// Goes to the beginning of a bucket, unless the scan is in it.
