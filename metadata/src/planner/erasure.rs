@@ -19,7 +19,7 @@ use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::change::ReaderKey;
 use cairn_state::query;
 use cairn_store::RewritePace;
-use cairn_world::{PurgeReport, PurgeState, lock};
+use cairn_world::{CheckedFaults, Fault, FaultKind, PurgeReport, PurgeState, lock};
 
 use super::clear_text::spare;
 use crate::raft::{Renewal, Residue};
@@ -68,6 +68,8 @@ struct Eraser<'a> {
     failed: Option<(Bytes, Duration)>,
     /// The request of the last report.
     reported: Bytes,
+    /// Shows a failure in the status until nothing is due any more.
+    faults: Arc<CheckedFaults>,
 }
 
 /// Runs for as long as the future is polled.
@@ -76,7 +78,11 @@ pub(super) async fn run(metadata: &Metadata) {
         metadata,
         failed: None,
         reported: Bytes::new(),
+        faults: Arc::default(),
     };
+    if let Some(board) = metadata.health_board() {
+        board.watch(&eraser.faults);
+    }
     loop {
         metadata.clock().next_round(EVERY).await;
         let host = metadata.host();
@@ -104,6 +110,7 @@ impl Eraser<'_> {
             self.report(&request, PurgeState::Done).await;
         }
         if !is_requested && !self.is_due(now_ms).await? {
+            self.faults.set(Vec::new());
             return Ok(());
         }
         // Nobody waits for a replica that catches up with an old request.
@@ -118,6 +125,12 @@ impl Eraser<'_> {
             self.report(&request, PurgeState::Running).await;
         }
         if let Some(problem) = self.erase(&request, pace).await {
+            self.faults.set(vec![Fault {
+                kind: FaultKind::MetadataErasure,
+                part: "deleted metadata".to_owned(),
+                problem: format!("deleted names and small objects could not be erased from the files of this node: {problem}"),
+                remedy: "Correct the cause. The erasure needs free space of twice the size of the metadata, and is tried again every ten minutes".to_owned(),
+            }]);
             self.report(&request, PurgeState::Failed(problem)).await;
             self.failed = Some((request, self.metadata.clock().monotonic() + RETRY));
         } else {

@@ -9,7 +9,8 @@ use cairn_rpc::{DiskRoute, MetadataService};
 use cairn_state_testing::{begin, create_bucket, delete, end, init, put_inline, user};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{PutReader, PutUser, Refusal, Reply};
-use cairn_world::{HealthBoard, PurgeState, lock};
+use cairn_world::sim::{Fault, FaultOn};
+use cairn_world::{FaultKind, HealthBoard, PurgeState, lock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -167,6 +168,25 @@ fn every_voter_erases_within_seven_days() {
         store.write(put_inline("letter", b"harmless")).await;
         store.pass_days(6).await;
         assert_eq!((store.erasers(), store.holders()), (3, vec![]));
+    });
+}
+
+#[test]
+fn a_follower_reports_a_failed_erasure_until_it_succeeds() {
+    run(async {
+        let store = Store::new(99, 3).await;
+        let follower = store.cluster.followers()[0];
+        store.write(delete("letter")).await;
+        store.pass_days(4).await;
+        let disk = &store.cluster.machines[&follower].disk;
+        let faults = || store.voters[&follower].health.faults();
+        disk.inject(Fault::new(FaultOn::Open).named("snapshot").lasting());
+        store.pass_days(2).await;
+        assert_eq!(store.holders(), [follower]);
+        assert_eq!(faults()[0].kind, FaultKind::MetadataErasure);
+        disk.clear_faults();
+        store.pass_days(1).await;
+        assert_eq!((faults(), store.holders()), (vec![], vec![]));
     });
 }
 

@@ -244,6 +244,7 @@ states! {
         Ldap = "ldap",
         OpenId = "openid",
         MetadataDisk = "metadata-disk",
+        MetadataErasure = "metadata-erasure",
         ShardDisk = "shard-disk",
         Link = "link",
         SlowPeer = "slow-peer",

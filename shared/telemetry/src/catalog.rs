@@ -73,11 +73,19 @@ catalog! {
             "`cairn_received_bytes_total` by operation.";
         OPERATION_SENT_BYTES_TOTAL: Counter "cairn_operation_sent_bytes_total" ["operation"]
             "`cairn_sent_bytes_total` by operation.";
+        BUCKET_REQUESTS_TOTAL: Counter "cairn_bucket_requests_total" ["bucket"]
+            "Requests for an existing bucket. Chunk requests that name no bucket count as `_none`, and buckets after the \
+            first 1,000 as `_other`.";
         BUCKET_RECEIVED_BYTES_TOTAL: Counter "cairn_bucket_received_bytes_total" ["bucket"]
-            "`cairn_received_bytes_total` by bucket. Chunks count as `_none`, and buckets after the first 1,000 as \
-            `_other`.";
+            "`cairn_received_bytes_total` by bucket. A patch counts with the length of the chunk that it builds.";
         BUCKET_SENT_BYTES_TOTAL: Counter "cairn_bucket_sent_bytes_total" ["bucket"]
-            "`cairn_sent_bytes_total` by bucket. Chunks count as `_none`, and buckets after the first 1,000 as `_other`.";
+            "`cairn_sent_bytes_total` by bucket.";
+        ACCOUNT_REQUESTS_TOTAL: Counter "cairn_account_requests_total" ["account"]
+            "Requests for the buckets and chunks that an account owns. Accounts after the first 1,000 count as `_other`.";
+        ACCOUNT_RECEIVED_BYTES_TOTAL: Counter "cairn_account_received_bytes_total" ["account"]
+            "`cairn_received_bytes_total` by owning account.";
+        ACCOUNT_SENT_BYTES_TOTAL: Counter "cairn_account_sent_bytes_total" ["account"]
+            "`cairn_sent_bytes_total` by owning account.";
         SHARD_BYTES_TOTAL: Counter "cairn_shard_bytes_total" ["transport", "direction"]
             "Shard bytes that this process has `sent` to other nodes or `received` from them in its own calls. `transport` \
             is `tcp`, or `quic`, which costs more CPU time. Exported only in a cluster.";
@@ -125,7 +133,7 @@ catalog! {
         NODE_SILENT_SECONDS: Gauge "cairn_node_silent_seconds" ["node"]
             "Time since the metadata service last heard from the node.";
         FAULT: Gauge "cairn_fault" ["node", "address", "kind", "part"]
-            "1 while a process reports a faulty part, and absent otherwise. `kind` is `shard-disk`, `metadata-disk`, `link`, `slow-peer`, \
+            "1 while a process reports a faulty part, and absent otherwise. `kind` is `shard-disk`, `metadata-disk`, `metadata-erasure`, `link`, `slow-peer`, \
             `clock`, `resource`, `variable`, `ldap`, `openid`, `import` or `credentials`, and `part` is the directory, the peer or the resource. While the \
             metadata is unavailable, a gateway shows only the faults of its own process.";
         NODE_CLOCK_OFFSET_MILLISECONDS: Gauge "cairn_node_clock_offset_milliseconds" ["node", "address"]

@@ -6,12 +6,13 @@
 //!
 //! Faults are not stored. Each source derives them from its evidence when it is asked, so a fault ends with its cause.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use cairn_model::limits;
+use cairn_model::{DiskId, limits};
 
 use crate::lock;
 use crate::real::ProcessMeter;
@@ -39,6 +40,8 @@ pub enum FaultKind {
     MetadataCopy,
     /// The directory from which the metadata is read is nearly full.
     MetadataSpace,
+    /// A replica could not erase deleted data from its files.
+    MetadataErasure,
     /// A directory with shards is full, slow or has failed.
     ShardDisk,
     /// Calls between this process and a running member fail.
@@ -62,6 +65,7 @@ impl FaultKind {
             Self::Ldap => "ldap",
             Self::OpenId => "openid",
             Self::MetadataDisk | Self::MetadataCopy | Self::MetadataSpace => "metadata-disk",
+            Self::MetadataErasure => "metadata-erasure",
             Self::ShardDisk => "shard-disk",
             Self::Link => "link",
             Self::SlowPeer => "slow-peer",
@@ -174,6 +178,17 @@ pub struct PurgeReport {
     pub has_set_aside: bool,
 }
 
+/// How far a disk is erased. The erasure begins when the disk is removed from the store.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DiskErasure {
+    /// Whether the segments and the index are deleted.
+    pub are_shards_erased: bool,
+    /// Whether the metadata and the keys are deleted.
+    pub are_secrets_erased: bool,
+    /// Why the erasure has stopped.
+    pub obstacle: Option<String>,
+}
+
 /// The health of one process.
 #[derive(Default)]
 pub struct HealthBoard {
@@ -186,6 +201,8 @@ pub struct HealthBoard {
     pub metadata_copies: Mutex<Option<u32>>,
     /// The last purge of the metadata replica of this process.
     pub purge: Mutex<Option<PurgeReport>>,
+    /// The disks that this process erases after their removal.
+    pub erasures: Mutex<BTreeMap<DiskId, DiskErasure>>,
     /// What the voters have said about the time.
     pub clocks: VoterClocks,
     /// Measures the resources of the process. A simulated process has no meter.

@@ -293,6 +293,7 @@ impl NamedCluster<'_> {
             ShardDisk | MetadataDisk if self.is_only_filled(fault) => return None,
             ShardDisk => "Disk problem",
             MetadataDisk => "Metadata disk problem",
+            ClusterFaultKind::MetadataErasure => "Erasure failed",
             ClusterFaultKind::Link => "Broken link",
             ClusterFaultKind::SlowPeer => "Slow machine",
             ClusterFaultKind::Clock => "Wrong clock",
@@ -320,8 +321,11 @@ impl NamedCluster<'_> {
             &sentence(&fault.remedy),
             &metadata,
         ]);
-        // Ignored keys endanger no data and stop no request.
-        let severity = if fault.kind == ClusterFaultKind::Credentials {
+        // Ignored keys and a late erasure endanger no data and stop no request.
+        let severity = if matches!(
+            fault.kind,
+            ClusterFaultKind::Credentials | ClusterFaultKind::MetadataErasure
+        ) {
             Warning
         } else {
             Critical

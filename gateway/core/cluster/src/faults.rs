@@ -37,6 +37,7 @@ fn describe(node: u64, members: &[wire::Node], fault: &wire::Fault) -> ClusterFa
     let kind = ClusterFaultKind::named(&fault.kind);
     let subject = match kind {
         ClusterFaultKind::Clock
+        | ClusterFaultKind::MetadataErasure
         | ClusterFaultKind::Resource
         | ClusterFaultKind::Variable
         | ClusterFaultKind::Ldap => fault.part.clone(),
@@ -133,6 +134,10 @@ mod tests {
             (FaultKind::Ldap, ClusterFaultKind::Ldap),
             (FaultKind::OpenId, ClusterFaultKind::OpenId),
             (FaultKind::MetadataDisk, ClusterFaultKind::MetadataDisk),
+            (
+                FaultKind::MetadataErasure,
+                ClusterFaultKind::MetadataErasure,
+            ),
             (FaultKind::ShardDisk, ClusterFaultKind::ShardDisk),
             (FaultKind::Link, ClusterFaultKind::Link),
             (FaultKind::SlowPeer, ClusterFaultKind::SlowPeer),
