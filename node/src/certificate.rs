@@ -5,6 +5,7 @@
 //! connections still get the previous certificate.
 
 mod machine;
+pub(crate) mod sealed_key;
 mod watch;
 
 use std::collections::BTreeSet;
@@ -69,7 +70,7 @@ impl PemFiles {
     fn read(certificate: &Path, key: &Path) -> Result<Self, Fatal> {
         Ok(Self {
             chain: text::pem(certificate)?,
-            key: Zeroizing::new(text::pem(key)?),
+            key: sealed_key::read(key)?,
         })
     }
 
@@ -133,6 +134,14 @@ impl Certificate {
         let source = source.ok_or_else(|| Fatal::new("certificate", "no directory"))?;
         if is_damaged(source) {
             let (folder, certificate, key) = certificate_paths(source);
+            // A wrong or missing master key looks like damage, and must not cost the certificate that clients trust.
+            for (_, _, key) in used().map(|dir| certificate_paths(dir)) {
+                if sealed_key::sealed_text(&key).is_some() {
+                    let remedy = "For a new certificate instead, delete the files in the folder `tls` of every data directory";
+                    sealed_key::read(&key)
+                        .map_err(|error| Fatal::from_text(format!("{error}. {remedy}")))?;
+                }
+            }
             tracing::error!(dir = %folder.display(), "the self-signed certificate or its key is damaged, and no directory has an intact copy. A new certificate is created: give it to all clients");
             files::keep_damaged(&key);
             files::keep_damaged(&certificate);
@@ -153,8 +162,12 @@ impl Certificate {
             (&self.key, key, files::SECRET),
             (&self.certificate, certificate, files::OPEN),
         ] {
-            let bytes = Zeroizing::new(text::pem(from)?);
-            if text::pem(&to).ok().as_ref() != Some(&*bytes) {
+            let stored = |path: &Path| {
+                sealed_key::sealed_text(path)
+                    .map_or_else(|| text::pem(path), |text| Ok(text.into()))
+            };
+            let bytes = Zeroizing::new(stored(from)?);
+            if stored(&to).ok().as_ref() != Some(&*bytes) {
                 files::replace(&to, &bytes, mode)
                     .map_err(|error| Fatal::new(to.display(), error))?;
             }
@@ -176,8 +189,9 @@ impl Certificate {
             let all = names.all();
             let line = format!("{NAMES}{}", all.join(" "));
             let key_text = kept_key(&key)?;
-            let made = self_signed(&all, key_text.as_deref(), now_ms)
+            let mut made = self_signed(&all, key_text.as_deref(), now_ms)
                 .map_err(|error| Fatal::new(folder.display(), error))?;
+            made.key = sealed_key::stored_form(&made.key)?;
             files::create_dir(&folder)?;
             let written = write(&folder, &line, &made, key_text.is_none());
             written.map_err(|error| Fatal::new(folder.display(), error))?;
@@ -297,7 +311,7 @@ fn kept_key(key: &Path) -> Result<Option<String>, Fatal> {
     if !key.exists() {
         return Ok(None);
     }
-    let bytes = text::pem(key)?;
+    let bytes = sealed_key::read(key)?.to_vec();
     let text = String::from_utf8(bytes).map_err(|_| Fatal::new(key.display(), "it is not PEM"))?;
     Ok(Some(text))
 }

@@ -42,6 +42,7 @@ use cairn_metadata::Metadata;
 use cairn_model::capacity::Preset;
 use cairn_world::Entropy;
 
+use crate::certificate::{CertificateSource, sealed_key};
 use crate::process::{Backend, ClientPort, Duties, GatewayRole, LocalServices, Process};
 use crate::settings::ServerSettings;
 use crate::signals::Signals;
@@ -176,7 +177,16 @@ async fn serve(
     };
     // From here on, the keepers of the metadata and of the disks deal with hangs.
     drop(watch);
-    process.run(duties).await
+    let is_self_signed = server.settings.serve.certificate == CertificateSource::SelfSigned;
+    let Some(parts) = server.parts.as_ref().filter(|_| is_self_signed) else {
+        return process.run(duties).await;
+    };
+    let dirs = &server.directories.paths;
+    tokio::select! {
+        biased;
+        never = sealed_key::keep_sealed(dirs, &parts.keeper, world.clock.as_ref()) => match never {},
+        outcome = process.run(duties) => outcome,
+    }
 }
 
 /// Opens the data directories, and moves those that hang to `hung`. Also returns the scheme that the store gets because of

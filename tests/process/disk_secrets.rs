@@ -15,6 +15,8 @@ use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
+use crate::removed_disks::{has_content, write_marked};
+
 const MASTER_KEY: &str = "5f1e2d3c4b5a69788796a5b4c3d2e1f0718293a4b5c6d7e8f9011a2b3c4d5e6f";
 const CLUSTER_SECRET: &str = "the secret that all peers of this cluster share";
 const USER_SECRET: &str = "the-secret-of-the-user-0123456789";
@@ -142,6 +144,50 @@ fn generated_root_keys_are_sealed_with_a_supplied_master_key() {
     let first = secret_key();
     assert_eq!(secret_key(), first);
     must_be_clean(&[&site], &[first]);
+}
+
+#[test]
+fn the_key_of_a_new_self_signed_certificate_is_sealed() {
+    let mut site = encrypting(2);
+    site.add_arguments(&["--tls-self-signed"]);
+    site.start().kill_nine();
+    must_be_clean(&[&site], &[]);
+    let certificate = std::fs::read(site.certificate().unwrap()).unwrap();
+
+    let key_file = site.home().join("master-key-file");
+    std::fs::write(&key_file, "02".repeat(32)).unwrap();
+    site.refuses("not the master key of this store");
+    std::fs::write(&key_file, MASTER_KEY).unwrap();
+    std::fs::write(site.directories[0].join("tls/key.pem"), "cairn-sealed-1.00").unwrap();
+    site.start().stop();
+    assert_eq!(
+        std::fs::read(site.certificate().unwrap()).unwrap(),
+        certificate
+    );
+    // A certificate for more names has the same key.
+    site.add_arguments(&["--domain", "s3.example"]);
+    std::fs::remove_file(site.certificate().unwrap()).unwrap();
+    site.start().stop();
+    must_be_clean(&[&site], &[]);
+}
+
+#[test]
+fn an_existing_self_signed_certificate_stays_when_its_key_is_sealed() {
+    let mut site = Site::new(2);
+    site.add_arguments(&["--tls-self-signed"]);
+    site.start().stop();
+    let certificate = std::fs::read(site.certificate().unwrap()).unwrap();
+    let master = std::fs::read_to_string(site.directories[0].join("master-key")).unwrap();
+    give_file(&mut site, "--master-key-file", &master);
+    for _ in 0..2 {
+        let server = site.start();
+        must_become_clean(&[&site], &[]);
+        server.stop();
+    }
+    assert_eq!(
+        std::fs::read(site.certificate().unwrap()).unwrap(),
+        certificate
+    );
 }
 
 #[test]
@@ -283,6 +329,7 @@ fn a_removed_disk_keeps_neither_metadata_nor_keys() {
     server.wait_for_writes();
     let mut objects = Objects::new(&server.client, "kept");
     objects.write(&server.client, &[100, 300_001]);
+    write_marked(&server);
     // The first directory is the one that the server reads.
     let removed = site.directories[0].clone();
     assert_eq!(unerased(&removed).len(), 5);
@@ -297,10 +344,12 @@ fn a_removed_disk_keeps_neither_metadata_nor_keys() {
     disk(&["leave", &id]);
     // The drain would wait a minute for the session of this process.
     server.stop();
+    assert!(has_content(&removed));
     let server = site.start();
     server.wait_for_writes();
     disk(&["leave", &id, "--wait"]);
-    assert!(disk(&["remove", &id]).contains("Wipe the disk"));
+    assert!(disk(&["remove", &id]).contains("The disk is erased"));
+    assert!(!has_content(&removed) && removed.join("cairn-erased").exists());
     assert_eq!(unerased(&removed), [""; 0]);
     for dir in &site.directories[1..] {
         assert_eq!(unerased(dir).len(), 5, "{}", dir.display());
@@ -346,4 +395,57 @@ fn the_last_copy_of_a_voter_goes_with_its_node() {
     assert_eq!(unerased(removed), [""; 0]);
     make_bucket(&one.client, "alone");
     second.refuses("was removed from the cluster");
+}
+
+#[test]
+#[ignore = "long: a disk leaves only after a minute, when the earlier sessions have ended"]
+fn the_removal_of_a_node_says_whether_the_node_is_erased() {
+    let mut first = Site::new(1);
+    first.advertise();
+    first.add_arguments(&["--coding", "1+0"]);
+    let one = first.start();
+    let [mut second, mut third] = [(); 2].map(|()| Site::new(1));
+    second.join(&first);
+    let two = second.start();
+    third.join(&first);
+    let three = third.start();
+    one.wait_for_members(3, 3);
+    let [dir, running, offline] = [&first, &second, &third].map(|site| &site.directories[0]);
+    let ids = [running, offline].map(|removed| disk_id(dir, removed));
+    eventually("both disks have shards", HANG_LIMIT, || {
+        let cluster = must_run(&mut one.admin(&["cluster", "--json"]));
+        let cluster: Value = serde_json::from_str(&cluster).unwrap();
+        let mut disks = cluster["disks"].as_array().unwrap().iter();
+        let is_spread = disks.all(|disk| disk["partitions"] != 0);
+        is_spread.then_some(()).ok_or(cluster.to_string())
+    });
+    write_marked(&one);
+    assert!(has_content(running));
+    for words in [&["disk", "leave"][..], &["disk", "leave", "--wait"]] {
+        for id in &ids {
+            must_run(one.admin(words).arg(id));
+        }
+    }
+    three.stop();
+    eventually("the third node is offline", HANG_LIMIT, || {
+        let cluster = must_run(&mut one.admin(&["cluster", "--json"]));
+        let cluster: Value = serde_json::from_str(&cluster).unwrap();
+        let mut nodes = cluster["nodes"].as_array().unwrap().iter();
+        let is_away = nodes.any(|node| node["build"]["state"] == "away");
+        is_away.then_some(()).ok_or(cluster.to_string())
+    });
+    let said = must_run_and_say(&mut one.admin(&["disk", "remove", &ids[1]]));
+    assert!(said.contains("was not erased"), "{said}");
+    let said = must_run_and_say(&mut one.admin(&["node", "remove", &third.node_id()]));
+    assert!(said.contains("because it is offline"), "{said}");
+    assert!(!offline.join("cairn-erased").exists());
+
+    let said = must_run_and_say(&mut one.admin(&["disk", "remove", &ids[0]]));
+    assert!(said.contains("last copy"), "{said}");
+    assert!(!has_content(running) && !running.join("cairn-erased").exists());
+    let words = ["admin", "node", "remove", &second.node_id(), "--dir"];
+    let said = must_run_and_say(&mut on_dir(&words, running));
+    assert!(said.contains("The node is erased"), "{said}");
+    assert_eq!(unerased(running), [""; 0]);
+    assert!(two.wait_exit().success(), "{}", second.printed());
 }

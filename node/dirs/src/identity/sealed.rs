@@ -34,7 +34,8 @@ pub fn note_supplied(key: Option<&MasterKey>) {
 }
 
 /// The master key that the operator has supplied to this process.
-pub(crate) fn supplied() -> Option<&'static MasterKey> {
+#[must_use]
+pub fn supplied() -> Option<&'static MasterKey> {
     SUPPLIED.get()
 }
 
@@ -45,12 +46,14 @@ fn note(key: &MasterKey) {
     }
 }
 
-pub(crate) fn is_sealed(text: &str) -> bool {
+/// Whether this is the text of a sealed file.
+#[must_use]
+pub fn is_sealed(text: &str) -> bool {
     text.starts_with(PREFIX)
 }
 
 /// Returns the text of a sealed file with these contents.
-pub(crate) fn seal(key: &MasterKey, contents: &str) -> Result<String, Fatal> {
+pub fn seal(key: &MasterKey, contents: &str) -> Result<String, Fatal> {
     note(key);
     let sealed = seal_file(key, contents.as_bytes(), &OsEntropy);
     let sealed = sealed.map_err(|error| Fatal::new("master key", error))?;
@@ -58,7 +61,7 @@ pub(crate) fn seal(key: &MasterKey, contents: &str) -> Result<String, Fatal> {
 }
 
 /// Seals `contents` into a file, unless the file has them under the active key already.
-pub(crate) fn keep(path: &Path, key: &MasterKey, contents: &str) -> Result<(), Fatal> {
+pub fn keep(path: &Path, key: &MasterKey, contents: &str) -> Result<(), Fatal> {
     let sealed = seal(key, contents)?;
     let kept = files::read_text(path).unwrap_or_default();
     if open_with(&key.active(), &kept).is_some_and(|kept| *kept == contents) {
@@ -79,7 +82,7 @@ fn open_with_known_keys(text: &str) -> Option<Zeroizing<String>> {
 }
 
 /// Opens the `text` of the sealed file at `path` in the data directory `dir`.
-pub(crate) fn open(dir: &Path, path: &Path, text: &str) -> Result<Zeroizing<String>, Fatal> {
+pub fn open(dir: &Path, path: &Path, text: &str) -> Result<Zeroizing<String>, Fatal> {
     let with_key_in = |dir: &Path| open_with(&master_key::read(dir).ok()??, text);
     let with_key_of_environment = || {
         let file = text::setting("CAIRN_MASTER_KEY_FILE")
