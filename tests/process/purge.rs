@@ -1,11 +1,13 @@
-//! `cairn admin purge` with an offline member or disk, and after a restore. [`erasure`](super::erasure) searches the disks after complete purges.
+//! `cairn admin purge` with an offline member or disk, during a backup, and after a restore. [`erasure`](super::erasure) searches the disks after complete purges.
 
 use std::process::Command;
 
 use cairn_compat_suite::Call;
+use cairn_tests::backups::with_key_copy;
 use cairn_tests::binary;
 use cairn_tests::cluster::Cluster;
 use cairn_tests::content::Piece;
+use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, send_when_available};
 use cairn_tests::secrets::files_with;
@@ -111,4 +113,28 @@ fn a_purge_names_the_folder_that_a_restore_leaves() {
 
     let server = site.start();
     assert!(must_run(&mut server.admin(&["purge"])).contains("metadata-put-aside"));
+}
+
+#[test]
+fn a_purge_names_a_running_backup_instead_of_waiting_for_it() {
+    let site = Site::new(1);
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "held");
+    objects.write(&server.client, &[300_000; 20]);
+    let target = site.home().join("backup");
+    let mut backup = Command::new(binary::cairn());
+    give_credentials(&mut backup);
+    backup.args(["backup", "create", "--rate", "10kB", "--detach"]);
+    backup.args(["--endpoint", &server.endpoint]).arg(target);
+    let job = must_run(with_key_copy(&mut backup, &site.directories[0]));
+    let job = job.trim();
+    eventually("the backup has its rows", HANG_LIMIT, || {
+        let shown = must_run(&mut server.admin(&["job", "show", job, "--json"]));
+        let shown: serde_json::Value = serde_json::from_str(&shown).unwrap();
+        let has_rows = shown["details"]["phase"] == "chunks";
+        has_rows.then_some(()).ok_or(shown.to_string())
+    });
+    objects.delete(&server.client);
+    let shown = must_fail(&mut server.admin(&["purge"]));
+    assert!(shown.contains(&format!("backup {job} holds")), "{shown}");
 }

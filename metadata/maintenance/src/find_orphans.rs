@@ -2,20 +2,21 @@
 //!
 //! The task [walks](super::disk_walk) over all disks. [`super::orphans`] decides about the shards that the index lacks, by
 //! their rows, and the state machine checks each again before it condemns it. What a disk has in the ranges that are
-//! passed in its absence is left to the next search.
+//! passed in its absence is left to the next search. A large store rests for up to a day between two searches, but only while no
+//! disk has [missed](MissedDeletes) a delete or a range.
 //!
 //! A search stores its position only if a session has begun since the last complete search. Otherwise every search of a
 //! large store would write, and the disks of an idle store could not spin down.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_model::DiskId;
 use cairn_rpc::{ShardFound, ShardRoutes};
 use cairn_wire::metadata::CheckKind;
 use cairn_wire::metadata::entry::Command;
-use cairn_world::buggify;
+use cairn_world::{buggify, lock};
 
 use super::check_ledger::{self, CheckLedger};
 use super::disk_walk::{DiskWalk, PAUSE, WalkGoal, WalkStep};
@@ -34,12 +35,20 @@ const REST_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// Between these, a search is followed by a second of rest for so many chunks and orphans.
 const CHUNKS_PER_SECOND: u64 = 10_000;
 
+/// The disks that may have kept deleted shards.
+#[derive(Debug, Default)]
+pub struct MissedDeletes {
+    /// Disks that delete nothing. Their orphans would be found again by every search.
+    pub(super) failed: AvoidedDisks,
+    /// Disks that have missed a delete or a range since a search last began with them.
+    pub(super) unsearched: Mutex<BTreeSet<DiskId>>,
+}
+
 /// The task that finds orphans.
 pub struct FindOrphans {
     metadata: Arc<dyn Replica>,
     disks: Arc<dyn ShardRoutes>,
-    /// Disks that delete nothing. Their orphans would be found again by every search.
-    failed: Arc<AvoidedDisks>,
+    missed: Arc<MissedDeletes>,
     silent: AvoidedDisks,
     walk: DiskWalk,
     ledger: CheckLedger,
@@ -50,7 +59,10 @@ pub struct FindOrphans {
     gate: u64,
     /// The newest session when the last search of this leadership ended.
     searched: Option<u64>,
+    /// No search begins before this time.
     due: Duration,
+    /// Before this time, a search begins only for a disk that has returned.
+    rest_ends: Duration,
     /// The request of a purge that the running search will answer.
     purge: Option<PurgeSearch>,
 }
@@ -65,6 +77,9 @@ impl LeaderTask for FindOrphans {
         self.ledger.forget();
         self.searched = None;
         self.purge = None;
+        // Only the former leader knew what the disks have missed, also in the search that this leader may continue.
+        let disks = self.metadata.staying_disks().unwrap_or_default();
+        lock(&self.missed.unsearched).extend(disks);
     }
 
     fn obstacle(&self) -> Option<String> {
@@ -107,7 +122,7 @@ impl FindOrphans {
     pub fn new(
         metadata: Arc<dyn Replica>,
         disks: Arc<dyn ShardRoutes>,
-        failed: Arc<AvoidedDisks>,
+        missed: Arc<MissedDeletes>,
     ) -> Self {
         Self {
             walk: DiskWalk::new(&metadata, &disks, WalkGoal::Surplus),
@@ -115,7 +130,8 @@ impl FindOrphans {
             due: metadata.clock().monotonic() + EVERY,
             metadata,
             disks,
-            failed,
+            rest_ends: Duration::ZERO,
+            missed,
             silent: AvoidedDisks::default(),
             surplus: 0,
             gate: 0,
@@ -148,11 +164,23 @@ impl FindOrphans {
     }
 
     async fn is_due(&self) -> Result<bool, StepError> {
-        if self.metadata.clock().monotonic() < self.due {
+        let now = self.metadata.clock().monotonic();
+        if now < self.due || (now < self.rest_ends && !self.has_returned_disk()?) {
             return Ok(false);
         }
         let open = self.metadata.sessions().await?.open;
         Ok(open.iter().all(|session| *session > self.gate))
+    }
+
+    /// Whether a disk that has missed something can be searched now.
+    fn has_returned_disk(&self) -> Result<bool, StepError> {
+        let mut unsearched = lock(&self.missed.unsearched);
+        if unsearched.is_empty() {
+            return Ok(false);
+        }
+        *unsearched = &*unsearched & &self.metadata.staying_disks()?;
+        let ready = self.metadata.ready_disks();
+        Ok((unsearched.intersection(&ready)).any(|disk| self.disks.is_reachable(*disk)))
     }
 
     /// Searches the next range, or the first one.
@@ -169,13 +197,21 @@ impl FindOrphans {
             .cloned()
             .unwrap_or_default();
         let from = check_ledger::next_of(&position).unwrap_or(inventory::FIRST);
-        let WalkStep { range, failed } = self.walk.step(from, None, &disks).await?;
-        if let Some(purge) = &mut self.purge {
-            // Deletes skip a disk that counts as unreachable, even if it has just responded.
-            purge.is_complete &= self.metadata.staying_disks()?.iter().all(|disk| {
-                disks.contains(disk) && !failed.contains_key(disk) && self.disks.is_reachable(*disk)
-            });
+        if from == inventory::FIRST {
+            // The search stays due if this step fails.
+            self.rest_ends = Duration::ZERO;
+            lock(&self.missed.unsearched).clear();
         }
+        let WalkStep { range, failed } = self.walk.step(from, None, &disks).await?;
+        let mut skipped = self.metadata.staying_disks()?;
+        // Deletes skip a disk that counts as unreachable, even if it has just responded.
+        skipped.retain(|disk| {
+            !disks.contains(disk) || failed.contains_key(disk) || !self.disks.is_reachable(*disk)
+        });
+        if let Some(purge) = &mut self.purge {
+            purge.is_complete &= skipped.is_empty();
+        }
+        lock(&self.missed.unsearched).extend(skipped);
         for (disk, error) in failed {
             tracing::debug!(%disk, %error, "the search for orphans goes on without this disk");
             self.silent.avoid_after(disk, clock.monotonic(), &error);
@@ -193,15 +229,17 @@ impl FindOrphans {
         self.ledger.positions.clear();
         self.ledger.hurry();
         let seen = position.chunks + std::mem::take(&mut self.surplus);
-        self.due = clock.monotonic()
-            + Duration::from_secs(seen / CHUNKS_PER_SECOND).clamp(EVERY, REST_MAX);
+        self.due = clock.monotonic() + EVERY;
+        self.rest_ends =
+            clock.monotonic() + Duration::from_secs(seen / CHUNKS_PER_SECOND).min(REST_MAX);
         Ok(())
     }
 
     /// Whether a disk has failed and has not been reported as ready since. One that works again still has everything that
     /// was deleted in the meantime.
     fn has_failed(&self, disk: DiskId) -> bool {
-        self.failed
+        self.missed
+            .failed
             .contains(disk, self.metadata.clock().monotonic())
             && !self
                 .metadata

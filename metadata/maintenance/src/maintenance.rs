@@ -30,10 +30,11 @@ use cairn_wire::metadata::{
 use cairn_world::{buggify, lock};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
+use super::find_orphans::MissedDeletes;
 use super::leader_task::{LeaderTask, StepError};
 use super::level::Level;
 use super::pace::{AvoidedDisks, within};
-use super::{DISK_TIMEOUT, backup_holds, garbage, leases, placement};
+use super::{DISK_TIMEOUT, backup_holds, garbage, leases, placement, purge_search};
 use crate::replica::{LeaderClock, Replica, UNEXPECTED_ANSWER};
 
 /// Rows of each kind that a round asks for without a backlog. Most of them wait for their sessions, and are read again.
@@ -51,6 +52,15 @@ const CONCURRENT_DISKS: usize = 32;
 /// How often the log says that the clock jumped, until an operator accepts the jump.
 const JUMP_LOGGED_EVERY: Duration = Duration::from_secs(3_600);
 
+/// What has become of the deletes for one disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DeleteOutcome {
+    Done,
+    /// Deletes do not wait for a disk that is away or has failed. The search for orphans finds its shards later.
+    Missed,
+    Waiting,
+}
+
 /// The maintenance task.
 pub(super) struct Maintenance {
     metadata: Arc<dyn Replica>,
@@ -62,7 +72,7 @@ pub(super) struct Maintenance {
     /// The rows that the next round asks for.
     page: u32,
     hanging: AvoidedDisks,
-    failed: Arc<AvoidedDisks>,
+    missed: Arc<MissedDeletes>,
     /// `None` once the first partition table exists.
     unplaced: Option<placement::Quiet>,
     level: Level,
@@ -118,7 +128,7 @@ impl Maintenance {
     pub(super) fn new(
         metadata: Arc<dyn Replica>,
         disks: Arc<dyn ShardRoutes>,
-        failed: Arc<AvoidedDisks>,
+        missed: Arc<MissedDeletes>,
     ) -> Self {
         let now = metadata.clock().monotonic();
         Self {
@@ -128,7 +138,7 @@ impl Maintenance {
             condemned_next: Bytes::new(),
             page: PAGE,
             hanging: AvoidedDisks::default(),
-            failed,
+            missed,
             trouble: Mutex::default(),
             unplaced: Some(placement::Quiet::default()),
             level: Level::new(now),
@@ -283,12 +293,23 @@ impl Maintenance {
         let calls = by_disk.map(|(disk, places)| {
             let chosen = places.iter().filter_map(|place| deletes.get(*place));
             let chosen: Vec<ShardDelete> = chosen.copied().flatten().collect();
-            async move { (self.delete_on(disk, generation, chosen).await, places) }
+            async move { (disk, self.delete_on(disk, generation, chosen).await, places) }
         });
         let outcomes = stream::iter(calls).buffer_unordered(CONCURRENT_DISKS);
-        let outcomes: Vec<(bool, Vec<usize>)> = outcomes.collect().await;
-        let waiting = outcomes.into_iter().filter(|(is_done, _)| !is_done);
-        let waiting: BTreeSet<usize> = waiting.flat_map(|(_, places)| places).collect();
+        let mut waiting = BTreeSet::new();
+        let mut missed = BTreeSet::new();
+        for (disk, outcome, places) in outcomes.collect::<Vec<_>>().await {
+            match outcome {
+                DeleteOutcome::Done => {}
+                DeleteOutcome::Missed => drop(missed.insert(disk)),
+                DeleteOutcome::Waiting => waiting.extend(places),
+            }
+        }
+        missed.retain(|disk| cluster.disks.iter().any(|row| row.disk == disk.0[..]));
+        if !missed.is_empty() {
+            lock(&self.missed.unsearched).extend(missed);
+            purge_search::invalidate(self.metadata.as_ref()).await?;
+        }
         let done = work.deleting.into_iter().enumerate();
         let done = done.filter(|(place, _)| !waiting.contains(place));
         let items: Vec<Condemned> = done
@@ -315,45 +336,57 @@ impl Maintenance {
         lock(&self.trouble).get_or_insert(what);
     }
 
-    /// Deletes shards from one disk. Returns false if the deletes have to wait for the disk.
-    async fn delete_on(&self, disk: DiskId, generation: u16, deletes: Vec<ShardDelete>) -> bool {
+    /// Deletes shards from one disk.
+    async fn delete_on(
+        &self,
+        disk: DiskId,
+        generation: u16,
+        deletes: Vec<ShardDelete>,
+    ) -> DeleteOutcome {
         // The uploads to a disk wait while it looks up the shards of a call, so a call stays short.
         for some in deletes.chunks(limits::DELETE_CHUNKS_PER_ENTRY) {
-            if !self.call_disk(disk, generation, some).await {
-                return false;
+            let outcome = self.call_disk(disk, generation, some).await;
+            if outcome != DeleteOutcome::Done {
+                return outcome;
             }
         }
-        true
+        DeleteOutcome::Done
     }
 
     /// Like [`Maintenance::delete_on`], with one call.
-    async fn call_disk(&self, disk: DiskId, generation: u16, deletes: &[ShardDelete]) -> bool {
+    async fn call_disk(
+        &self,
+        disk: DiskId,
+        generation: u16,
+        deletes: &[ShardDelete],
+    ) -> DeleteOutcome {
         let clock = self.metadata.clock().as_ref();
-        // Deletes do not wait for a disk that is away. The shards that it still has when it comes back are
-        // found as orphans.
         let Some(shards) = (self.disks.shards(disk)).filter(|_| self.disks.is_reachable(disk))
         else {
-            return true;
+            return DeleteOutcome::Missed;
         };
         if self.hanging.contains(disk, clock.monotonic()) {
-            return false;
+            return DeleteOutcome::Waiting;
         }
         let call = shards.delete(disk, generation, deletes);
         match within(clock, DISK_TIMEOUT, call).await {
-            Some(Ok(()) | Err(ShardError::NotMine)) => true,
+            Some(Ok(())) => DeleteOutcome::Done,
+            Some(Err(ShardError::NotMine)) => DeleteOutcome::Missed,
             Some(Err(ShardError::Failed(_))) => {
-                self.failed.avoid(disk, clock.monotonic(), AVOID_FAILED);
-                true
+                self.missed
+                    .failed
+                    .avoid(disk, clock.monotonic(), AVOID_FAILED);
+                DeleteOutcome::Missed
             }
             Some(Err(error)) => {
                 tracing::warn!(%disk, %error, "deletes wait for the disk");
                 self.note_trouble(format!("deletes wait for disk {disk}: {error}"));
-                false
+                DeleteOutcome::Waiting
             }
             None => {
                 tracing::warn!(%disk, "deletes wait for the disk, which does not answer");
                 self.hanging.avoid(disk, clock.monotonic(), AVOID_HANGING);
-                false
+                DeleteOutcome::Waiting
             }
         }
     }

@@ -9,9 +9,12 @@ use std::sync::Arc;
 use cairn_maintenance::check_ledger::STORE_AFTER;
 use cairn_maintenance::disk_walk::{PAUSE, RANGE};
 use cairn_maintenance::find_orphans::{self, FindOrphans};
+use cairn_maintenance::inventory::FIRST;
 use cairn_maintenance::leader_task::LeaderTask;
 use cairn_maintenance::recheck_disks::RecheckDisks;
+use cairn_maintenance::repair::RepairReplica as _;
 use cairn_maintenance::unfreeze_deletion::UnfreezeDeletion;
+use cairn_maintenance::{MaintenanceTasks, orphans};
 use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_GROWTH};
 use cairn_model::{ChunkId, Incarnation, limits};
 use cairn_rpc::MetadataService as _;
@@ -21,8 +24,12 @@ use cairn_state::keyspace::missing::RepairKey;
 use cairn_state_testing::{State, begin, end};
 use cairn_wire::doubt::Doubt;
 use cairn_wire::metadata::answer::Answer as Kind;
+use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
-use cairn_wire::metadata::{CheckKind, GetRepair, Query};
+use cairn_wire::metadata::{
+    CheckKind, CheckPosition, GetReader, GetRepair, PutReader, Query, RecordChecks, RecordedCheck,
+};
+use cairn_wire::purge::OrphanSearchDocument;
 
 use rig::CheckRig;
 
@@ -286,6 +293,81 @@ async fn one_search_condemns_any_number_of_orphans_across_leaders() {
     assert!(rig.disks.listed.take() < orphans - 2 * RANGE);
     assert_eq!(rig.keys::<CondemnedKey>().len(), orphans);
     assert_eq!(rig.keys::<CheckKey>(), []);
+}
+
+/// Finishes a search that has counted so many chunks that a rest of a day follows.
+async fn finish_large_search(rig: &CheckRig, task: &mut FindOrphans) {
+    let position = CheckPosition {
+        next: FIRST.to_bytes().to_vec().into(),
+        chunks: 1_000_000_000,
+        ..CheckPosition::default()
+    };
+    let command = RecordChecks {
+        generation: 1,
+        kind: CheckKind::Orphans.into(),
+        checks: vec![RecordedCheck {
+            position: Some(position),
+            ..RecordedCheck::default()
+        }],
+    };
+    rig.propose(0, Command::RecordChecks(command)).await;
+    finish(task).await;
+    rig.disks.listed.take();
+    tokio::time::advance(find_orphans::EVERY).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_store_rests_after_a_search_for_orphans_until_a_skipped_disk_returns() {
+    for was_away in [false, true] {
+        let rig = CheckRig::new(8, FEATURE_LEVEL).await;
+        rig.disks.away.lock().unwrap().extend(was_away.then_some(3));
+        let mut task = rig.orphans();
+        finish_large_search(&rig, &mut task).await;
+        finish(&mut task).await;
+        assert_eq!(rig.disks.listed.take(), 0);
+        rig.disks.away.lock().unwrap().clear();
+        rig.report([0; 3]);
+        finish(&mut task).await;
+        assert_eq!(rig.disks.listed.take() > 0, was_away);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missed_delete_fails_a_purge_and_ends_the_rest_of_the_search() {
+    for misses in [false, true] {
+        let rig = CheckRig::new(8, FEATURE_LEVEL).await;
+        let mut tasks = MaintenanceTasks::new(rig.metadata.clone(), rig.routes());
+        let mut task = tasks.find_orphans();
+        finish_large_search(&rig, &mut task).await;
+        let name = OrphanSearchDocument::NAME.to_owned();
+        let complete = PutReader {
+            name: name.clone(),
+            document: "\"complete\"".into(),
+            ..PutReader::default()
+        };
+        rig.propose(0, Command::PutReader(complete)).await;
+        let (first, chunk) = rig.chunks[0];
+        let orphan = Incarnation {
+            counter: 1_000,
+            ..first
+        };
+        let verdict = orphans::verdicts(&[((chunk, orphan), BTreeSet::new())].into()).remove(0);
+        rig.propose(0, Command::JudgeOrphans(verdict)).await;
+
+        rig.disks.away.lock().unwrap().extend(misses.then_some(3));
+        while tasks.round().await.unwrap() {}
+        assert_eq!(rig.keys::<CondemnedKey>(), []);
+        let asked = Asked::GetReader(GetReader { name });
+        let Kind::Reader(row) = rig.metadata.ask(asked).await.unwrap() else {
+            panic!("the answer is no document");
+        };
+        assert_eq!(row.document == "\"incomplete\"", misses);
+
+        rig.disks.away.lock().unwrap().clear();
+        rig.report([0; 3]);
+        finish(&mut task).await;
+        assert_eq!(rig.disks.listed.take() > 0, misses);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -22,6 +22,7 @@ pub mod jobs;
 pub mod join_tokens;
 pub mod listing;
 pub mod pools;
+pub mod purge;
 pub mod rollbacks;
 pub mod rules;
 pub mod successors;

@@ -125,8 +125,11 @@ impl ShardService for ListedDisks {
         Err(UNEXPECTED)
     }
 
-    async fn delete(&self, _: DiskId, _: u16, _: &[ShardDelete]) -> Result<(), ShardError> {
-        Err(UNEXPECTED)
+    async fn delete(&self, disk: DiskId, _: u16, _: &[ShardDelete]) -> Result<(), ShardError> {
+        if self.away.lock().unwrap().contains(&disk.0[0]) {
+            return Err(ShardError::NotMine);
+        }
+        Ok(())
     }
 
     async fn space(&self, _: DiskId) -> Result<(u64, u64), ShardError> {

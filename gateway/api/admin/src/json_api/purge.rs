@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use cairn_api::purge::PurgeProgress;
 use cairn_api::routes;
+use cairn_backup_jobs::HOLDS;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::limits::PURGE_DOCUMENT;
 use cairn_s3::S3Error;
@@ -48,6 +49,8 @@ struct PurgeCursor {
     /// The time of the last progress.
     since_ms: u64,
     orphans: OrphanSearch,
+    /// The job of the backup that holds garbage for which the purge would have to wait.
+    held_by: Option<String>,
 }
 
 pub(super) async fn step(call: Call<routes::Purge>) -> ApiResult<PurgeProgress> {
@@ -75,8 +78,10 @@ pub(super) async fn step(call: Call<routes::Purge>) -> ApiResult<PurgeProgress> 
         if progress.waiting_for.is_empty() {
             let contents = call.content_survey.contents(service).await?;
             progress.holders = holders::find(service, &cluster, &contents).await?;
-            if !cursor.oldest.is_empty() {
-                progress.unfinished.push("Garbage collection has not deleted all data yet. An offline disk, a running backup or a long download delays it: see `cairn admin job list --system`.".to_owned());
+            if let Some(job) = &cursor.held_by {
+                progress.unfinished.push(format!("The running backup {job} holds data that was deleted since its start. Purge again when the backup has ended: `cairn admin job show {job}`."));
+            } else if !cursor.oldest.is_empty() {
+                progress.unfinished.push("Garbage collection has not deleted all data yet. An offline disk or a long download delays it: see `cairn admin job list --system`.".to_owned());
             }
             if matches!(cursor.orphans, OrphanSearch::Incomplete) {
                 progress.unfinished.push("The search for orphans has not covered all disks, so deleted shards may remain. Purge again when all disks are online and long requests have ended.".to_owned());
@@ -111,6 +116,7 @@ async fn begin(service: &Service) -> Result<PurgeCursor, S3Error> {
         oldest: String::new(),
         since_ms: service.clock.wall(),
         orphans: OrphanSearch::NotRequested { session },
+        held_by: None,
     })
 }
 
@@ -133,7 +139,8 @@ async fn collect(service: &Service, cursor: &mut PurgeCursor) -> Result<&'static
         }
         let waited_ms = now_ms.saturating_sub(cursor.since_ms);
         if !cursor.oldest.is_empty() {
-            if waited_ms < COLLECTION_PATIENCE_MS {
+            cursor.held_by = holding_backup(service, cursor.session).await?;
+            if cursor.held_by.is_none() && waited_ms < COLLECTION_PATIENCE_MS {
                 return Ok("garbage collection");
             }
             // The rest can still be erased. The cursor keeps the garbage for the final report.
@@ -142,12 +149,37 @@ async fn collect(service: &Service, cursor: &mut PurgeCursor) -> Result<&'static
         if is_last && answer.has_expired_changes && waited_ms < TRIM_PATIENCE_MS {
             return Ok("the removal of expired changes");
         }
+        if is_last {
+            cursor.orphans = cursor.orphans.confirm(service).await?;
+        }
         cursor.round += 1;
         cursor.session = answer.last_session;
     }
     service.documents.overwrite(PURGE_DOCUMENT, &now_ms).await?;
     (cursor.round, cursor.since_ms) = (ROUNDS, now_ms);
     Ok("the members")
+}
+
+/// Returns the job of a running backup if only garbage that it holds is left up to `session`. A backup can take days.
+async fn holding_backup(service: &Service, session: u64) -> Result<Option<String>, S3Error> {
+    for hold in service.documents.list::<u64>(HOLDS).await? {
+        let name = hold.name.trim_start_matches(HOLDS).to_owned();
+        let query = wire::GetJob {
+            name: name.clone(),
+            ..wire::GetJob::default()
+        };
+        let job = service.cluster().path.metadata.job(query).await?.job;
+        if hold.document <= session
+            && job.is_some_and(|job| job.state() == wire::JobState::Active && job.session != 0)
+            && (collection(service, hold.document.saturating_sub(1))
+                .await?
+                .oldest)
+                .is_empty()
+        {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
 }
 
 /// Lets each storage node erase its disks.

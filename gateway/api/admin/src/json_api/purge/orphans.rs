@@ -3,13 +3,10 @@
 use cairn_s3::S3Error;
 use cairn_service::Service;
 use cairn_wire::metadata::CheckKind;
+use cairn_wire::purge::OrphanSearchDocument;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::COLLECTION_PATIENCE_MS;
-
-/// The shared document that has the request, and then the answer. `purge_search` in `cairn-maintenance` describes it.
-const DOCUMENT: &str = "purge-orphans";
 
 /// The state of the search for one purge.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -20,13 +17,23 @@ pub(super) enum OrphanSearch {
     Running { chunks: Option<u64>, since_ms: u64 },
     /// The leader has read every disk, and has condemned the orphans.
     Complete,
-    /// The search has skipped a disk, or has made no progress.
+    /// The search has skipped a disk or has made no progress, or a disk has missed a deletion.
     Incomplete,
 }
 
 impl OrphanSearch {
     pub(super) fn has_ended(self) -> bool {
         matches!(self, Self::Complete | Self::Incomplete)
+    }
+
+    /// Returns the final state, once the orphans are deleted. The leader withdraws its result if a disk misses a deletion.
+    pub(super) async fn confirm(self, service: &Service) -> Result<Self, S3Error> {
+        Ok(match read(service).await? {
+            OrphanSearchDocument::Complete => self,
+            OrphanSearchDocument::Incomplete | OrphanSearchDocument::Requested(_) => {
+                Self::Incomplete
+            }
+        })
     }
 
     /// Returns the next state.
@@ -38,17 +45,20 @@ impl OrphanSearch {
         };
         let (chunks, since_ms) = match self {
             Self::NotRequested { session } => {
-                service.documents.overwrite(DOCUMENT, &session).await?;
+                let request = OrphanSearchDocument::Requested(session);
+                service
+                    .documents
+                    .overwrite(OrphanSearchDocument::NAME, &request)
+                    .await?;
                 return Ok(running(None));
             }
             Self::Running { chunks, since_ms } => (chunks, since_ms),
             Self::Complete | Self::Incomplete => return Ok(self),
         };
-        let answer = service.documents.read_or_default::<Value>(DOCUMENT).await?;
-        match answer.document.as_bool() {
-            Some(true) => return Ok(Self::Complete),
-            Some(false) => return Ok(Self::Incomplete),
-            None => {}
+        match read(service).await? {
+            OrphanSearchDocument::Complete => return Ok(Self::Complete),
+            OrphanSearchDocument::Incomplete => return Ok(Self::Incomplete),
+            OrphanSearchDocument::Requested(_) => {}
         }
         let checks = service.cluster().cluster_info().await?.status.checks;
         let search = (checks.iter()).find(|check| check.kind() == CheckKind::Orphans);
@@ -61,4 +71,11 @@ impl OrphanSearch {
             Self::Incomplete
         })
     }
+}
+
+async fn read(service: &Service) -> Result<OrphanSearchDocument, S3Error> {
+    let stored = service
+        .documents
+        .read_or_default(OrphanSearchDocument::NAME);
+    Ok(stored.await?.document)
 }
