@@ -10,6 +10,7 @@ pub(crate) mod cluster;
 mod codings;
 mod compression;
 mod cors;
+mod erasure;
 mod import;
 mod import_all;
 mod import_iam;

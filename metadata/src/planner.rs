@@ -26,7 +26,9 @@ mod key_copies;
 mod secret_keys;
 pub mod voters;
 
-pub use cairn_maintenance::{garbage, inventory, leases, moves, orders, orphans, placement};
+pub use cairn_maintenance::{
+    garbage, inventory, leases, moves, orders, orphans, placement, removed_disk,
+};
 
 /// How often a replica of an older or a new cluster checks whether the feature level has reached the floor.
 const FLOOR_CHECK_EVERY: Duration = Duration::from_millis(100);

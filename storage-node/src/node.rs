@@ -39,7 +39,7 @@ use cairn_rpc::{
 use cairn_wire::rollbacks::Counter;
 use cairn_world::real::RealClock;
 use cairn_world::sim::SimClock;
-use cairn_world::{Clock, Disk, Entropy, buggify, lock, read_lock};
+use cairn_world::{Clock, Disk, DiskLock, Entropy, buggify, lock, read_lock};
 use tokio::sync::{Notify, Semaphore, oneshot};
 
 use crate::background::Progress;
@@ -130,6 +130,8 @@ pub struct StorageNode {
     upload_refused: Notify,
     /// By the positions of the directories.
     left_out: Mutex<BTreeMap<usize, LeftOut>>,
+    /// The locks of the directories whose disks were removed and closed.
+    retired_locks: Mutex<Vec<Box<dyn DiskLock>>>,
     notes: Mutex<DirectoryNotes>,
     partitions: Partitions,
     /// Writes and deletes of an older generation than this are refused.
@@ -204,6 +206,7 @@ impl StorageNode {
             state_changed: Arc::default(),
             upload_refused: Notify::new(),
             left_out: Mutex::default(),
+            retired_locks: Mutex::default(),
             notes: Mutex::default(),
             partitions: Partitions::default(),
             generation: Arc::default(),

@@ -23,7 +23,7 @@ mod identity;
 mod index;
 mod ledger;
 pub(crate) mod offline;
-mod open;
+pub(crate) mod open;
 mod read;
 mod recent;
 mod recovery;

@@ -1,8 +1,7 @@
 //! `cairn admin cluster`, `disk` and `node`.
 
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::Path;
 
 use cairn_api::cluster::{
     Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, DiskDeparture, DiskKindSetting,
@@ -10,23 +9,17 @@ use cairn_api::cluster::{
 };
 use cairn_api::routes;
 use cairn_api::states::{BuildState, DiskRollback, DiskTrouble, HealthState, NodeRole};
-use cairn_dirs::{erasure, identity};
 use cairn_placement::amounts::size;
-use cairn_world::Clock as _;
-use cairn_world::real::RealClock;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Client, jobs, part_ids, repair};
+use super::{Client, erasure, jobs, part_ids, repair};
 use crate::args::{DiskCommand, WaitArgs, Waiting};
 use crate::client::read;
 use crate::console::{self, printable};
 use crate::status::backups::status_lines;
 use crate::status::health::{Health, Member, without_majority};
 use crate::{Fatal, status};
-
-/// How long `disk remove` waits for the erasure, which first copies the metadata to another directory.
-const ERASED_WITHIN: Duration = Duration::from_secs(300);
 
 /// Shows the cluster. Without a majority of the voters only the health check answers, so it comes first.
 pub(super) fn show(client: &Client) -> Result<(), Fatal> {
@@ -106,46 +99,13 @@ pub(super) fn disk(client: &Client, command: &DiskCommand) -> Result<(), Fatal> 
         }
         DiskCommand::Stay { .. } => client.request_text(routes::KeepDisk::new(id))?,
         DiskCommand::Remove { .. } => {
-            print(&client.request_text(routes::RemoveDisk::new(id))?)?;
-            console::notice(
-                "The disk keeps readable contents of objects in its shards. Wipe the disk before you reuse it or give it away.",
-            );
-            return await_erasure(client, id);
+            let answer = client.request_text(routes::RemoveDisk::new(id))?;
+            print(&answer)?;
+            console::notice(erasure::of_disk(client, id, &read(&answer)?));
+            return Ok(());
         }
     };
     print(&answer)
-}
-
-/// Waits until the server has erased a removed disk, if the command can see its directory.
-fn await_erasure(client: &Client, id: &str) -> Result<(), Fatal> {
-    let own = client.endpoint.dir().map(identity::with_siblings);
-    let has_disk = |dir: &PathBuf| {
-        erasure::disk_in(dir).is_some_and(|disk| disk.to_string().eq_ignore_ascii_case(id))
-    };
-    let (found, mut others): (Vec<_>, Vec<_>) = own.into_iter().flatten().partition(has_disk);
-    others.retain(|dir| !erasure::is_erased(dir));
-    let Some(dir) = found.first().filter(|_| !others.is_empty()) else {
-        console::notice(format_args!(
-            "The erasure of the disk's metadata and keys is not confirmed. It is complete when the directory contains the file {}. A voter's last copy stays until `node remove`. Destroy or wipe a disk that has failed.",
-            erasure::MARK
-        ));
-        return Ok(());
-    };
-    let clock = RealClock::new();
-    let deadline = clock.monotonic() + ERASED_WITHIN;
-    jobs::poll(|| {
-        Ok(if erasure::is_erased(dir) {
-            ControlFlow::Break(Ok(()))
-        } else if clock.monotonic() < deadline {
-            ControlFlow::Continue("erasing the metadata and keys on the disk".to_owned())
-        } else {
-            let why = format!(
-                "the disk is removed, but its metadata and keys are not erased yet. The server first needs complete copies in its other directories, and then creates the file {} here. `cairn status` names directories that lack a copy",
-                erasure::MARK
-            );
-            ControlFlow::Break(Err(Fatal::new(dir.display(), why)))
-        })
-    })?
 }
 
 /// Declares a node lost.
@@ -196,10 +156,15 @@ fn drained(
 
 /// Removes a node.
 pub(super) fn remove_node(client: &Client, id: &str) -> Result<(), Fatal> {
+    // The node reports nothing after its removal. The removal itself needs no permission to read the cluster.
+    let before = client.request(routes::Cluster).ok();
+    let dirs = erasure::local_dirs(client, id);
     print(&client.request_text(routes::RemoveNode::new(id))?)?;
-    console::notice(
-        "A voter that is running now erases its metadata and keys, and stops. Wipe the disks of a voter that was offline.",
-    );
+    console::notice(erasure::of_node(
+        id,
+        before.map(|before| before.cluster),
+        &dirs,
+    ));
     Ok(())
 }
 

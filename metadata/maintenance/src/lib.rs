@@ -36,12 +36,11 @@ use tokio::sync::watch;
 use count_objects::CountObjects;
 use delete_keys::DeleteKeys;
 use expire_tokens::TokenExpiry;
-use find_orphans::FindOrphans;
+use find_orphans::{FindOrphans, MissedDeletes};
 use index_chunks::IndexChunks;
 use leader_task::{LeaderTask, Runner};
 use maintenance::Maintenance;
 use metadata_audit::MetadataAudit;
-use pace::AvoidedDisks;
 use pool_upkeep::PoolUpkeep;
 use recheck_disks::RecheckDisks;
 use release_slots::ReleaseSlots;
@@ -86,6 +85,7 @@ pub mod recheck_disks;
 pub mod recoding_room;
 mod recoding_state;
 mod release_slots;
+pub mod removed_disk;
 pub mod repair;
 pub mod repair_obstacle;
 mod repair_rate;
@@ -109,8 +109,8 @@ pub struct MaintenanceTasks {
     metadata: Arc<dyn Replica>,
     disks: Arc<dyn ShardRoutes>,
     maintenance: Maintenance,
-    /// Disks that failed, which [`Maintenance`] notes and [`FindOrphans`] skips.
-    failed: Arc<AvoidedDisks>,
+    /// What [`Maintenance`] notes for [`FindOrphans`].
+    missed: Arc<MissedDeletes>,
 }
 
 impl std::fmt::Debug for MaintenanceTasks {
@@ -123,13 +123,13 @@ impl MaintenanceTasks {
     /// Creates a planner that proposes entries through `metadata` and calls `disks`.
     #[must_use]
     pub fn new(metadata: Arc<dyn Replica>, disks: Arc<dyn ShardRoutes>) -> Self {
-        let failed = Arc::default();
+        let missed = Arc::default();
         let (service, routes) = (Arc::clone(&metadata), Arc::clone(&disks));
         Self {
-            maintenance: Maintenance::new(service, routes, Arc::clone(&failed)),
+            maintenance: Maintenance::new(service, routes, Arc::clone(&missed)),
             metadata,
             disks,
-            failed,
+            missed,
         }
     }
 
@@ -183,7 +183,7 @@ impl MaintenanceTasks {
     #[must_use]
     pub fn find_orphans(&self) -> FindOrphans {
         let (metadata, disks) = (Arc::clone(&self.metadata), Arc::clone(&self.disks));
-        FindOrphans::new(metadata, disks, Arc::clone(&self.failed))
+        FindOrphans::new(metadata, disks, Arc::clone(&self.missed))
     }
 
     /// Ends silent sessions and expired leases, and deletes one page of garbage. Returns whether there was

@@ -169,7 +169,7 @@ impl Credentials {
         };
         // Commands that name a removed disk keep working while the process has other directories.
         let in_siblings = || {
-            let siblings = erasure::is_erased(dir).then(|| identity::siblings(dir))?;
+            let siblings = erasure::is_removed(dir).then(|| identity::siblings(dir))?;
             siblings.iter().find_map(|dir| in_dir(dir))
         };
         in_dir(dir).or_else(in_siblings).transpose()

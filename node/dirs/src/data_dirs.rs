@@ -18,10 +18,11 @@ use std::sync::Arc;
 
 use cairn_host::Fatal;
 use cairn_host::files::{self, PRIVATE};
+use cairn_metadata::planner::placement::disk_id;
 use cairn_metadata::raft::{RaftHost, RaftSettings, RaftTransport};
 use cairn_metadata::{Machine, Metadata};
 use cairn_model::capacity::Preset;
-use cairn_model::{DiskId, limits};
+use cairn_model::{DiskId, NodeId, limits};
 use cairn_placement::survival::{Part, Survival};
 use cairn_state::query;
 use cairn_storage_node::{
@@ -35,6 +36,7 @@ use crate::first_placement::default_coding;
 use crate::identity::{Directories, node_dir};
 use crate::layout::{INDEX, METADATA, SHARDS};
 use crate::metadata_files::StoreGenerations;
+use crate::node_disks::NodeDisks;
 use crate::world::World;
 
 pub use metadata_dirs::{MetadataDirs, OpenMirror, metadata_in};
@@ -61,18 +63,17 @@ pub fn restore_identities(directories: &Directories, host: &RaftHost) -> bool {
         > 0
 }
 
-/// The disks whose removal from the store this replica has applied.
-pub async fn removed_disks(metadata: &Metadata) -> Vec<DiskId> {
-    let Some(members) = metadata.members_applied().await else {
-        return Vec::new();
-    };
-    let cluster = query::cluster_row(metadata.host().stale_view().as_ref());
-    let of_server = cluster.ok().flatten().unwrap_or_default().left_disks;
-    let of_nodes = members.nodes.into_iter().flat_map(|node| node.left_disks);
-    let removed = of_nodes.chain(of_server);
-    removed
-        .filter_map(|disk| disk.as_ref().try_into().ok().map(DiskId))
-        .collect()
+/// The disks of a node, as far as this replica has applied the log. Returns `None` if the rows cannot be read.
+pub async fn node_disks(metadata: &Metadata, node: NodeId) -> Option<NodeDisks> {
+    let nodes = metadata.members_applied().await?.nodes;
+    let cluster = query::cluster_row(metadata.host().stale_view().as_ref()).ok()??;
+    let row = nodes.into_iter().find(|row| row.node == node.0);
+    let removed = row.map_or(cluster.left_disks, |row| row.left_disks);
+    let members = cluster.disks.iter().filter(|row| row.node == node.0);
+    Some(NodeDisks {
+        members: members.filter_map(|row| disk_id(&row.disk)).collect(),
+        removed: removed.iter().filter_map(disk_id).collect(),
+    })
 }
 
 /// What directories contain that a server may get.

@@ -1,7 +1,10 @@
-//! Deletes the metadata and the secrets in the directory of a removed disk, and in all directories of a removed voter.
+//! Deletes the contents of the directory of a removed disk, and of all directories of a removed voter.
 //!
-//! A mark in the directory says what was erased. The mark of a disk is written last, so it shows that the erasure is complete.
-//! The mark of a node is written first, so that no start mistakes the remains for a store.
+//! | mark | names | is written |
+//! |---|---|---|
+//! | `cairn-removed` | the disk | after its metadata and keys are deleted, so that nothing puts them back |
+//! | `cairn-removed` | the node | first, so that no start mistakes the remains for a store |
+//! | `cairn-erased` | either | last, and only if no segment is left |
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,10 +14,12 @@ use cairn_model::DiskId;
 use cairn_storage_node::VolumeIdentity;
 
 use crate::identity::{self, node_dir};
-use crate::{layout, master_key};
+use crate::{index_pointer, layout, master_key};
 
-/// The file that marks an erased directory.
-pub const MARK: &str = "cairn-erased";
+/// The file that marks a directory without shards, metadata and keys.
+const ERASED: &str = "cairn-erased";
+const REMOVED: &str = "cairn-removed";
+const SEGMENTS: &str = "segments";
 const OF_NODE: &str = "node\n";
 
 /// The disk whose shards are in a data directory.
@@ -24,24 +29,30 @@ pub fn disk_in(dir: &Path) -> Option<DiskId> {
 }
 
 fn mark_in(dir: &Path) -> Option<String> {
-    files::read_text(&dir.join(MARK)).ok()
+    files::read_text(&dir.join(REMOVED)).ok()
 }
 
-fn mark(dir: &Path, text: &str) -> Result<(), Fatal> {
-    let path = dir.join(MARK);
+fn mark(dir: &Path, name: &str, text: &str) -> Result<(), Fatal> {
+    let path = dir.join(name);
     files::replace(&path, text.as_bytes(), files::OPEN)
         .map_err(|error| Fatal::new(path.display(), error))
 }
 
-/// Whether the disk in a data directory was removed and erased. The mark does not apply to a later disk in that directory.
+/// Whether the disk in a data directory was removed, and has lost its keys. The mark does not apply to a later disk in that directory.
 #[must_use]
-pub fn is_erased(dir: &Path) -> bool {
+pub fn is_removed(dir: &Path) -> bool {
     mark_in(dir).is_some_and(|mark| disk_in(dir).is_some_and(|disk| mark == format!("{disk}\n")))
 }
 
-/// Erases the directory of a removed disk. Some of the `others` must have the metadata and the identity. `key_file` is the
-/// value of `--master-key-file`.
-pub fn erase_disk(
+/// Whether a directory is completely erased after the removal of its node.
+#[must_use]
+pub fn is_node_erased(dir: &Path) -> bool {
+    files::read_text(&dir.join(ERASED)).is_ok_and(|mark| mark == OF_NODE)
+}
+
+/// Deletes the metadata and the keys on a removed disk. Some of the `others` must have the metadata and the identity.
+/// `key_file` is the value of `--master-key-file`.
+pub fn erase_secrets(
     dir: &Path,
     disk: DiskId,
     others: &[PathBuf],
@@ -58,18 +69,51 @@ pub fn erase_disk(
             "no other directory has the master key",
         ));
     }
-    if disk_in(dir) != Some(disk) {
-        let why = "the removed disk cannot be read here any more";
-        return Err(Fatal::new(dir.display(), why));
-    }
+    require_disk(dir, disk)?;
     erase(dir, key_file)?;
-    mark(dir, &format!("{disk}\n"))
+    mark(dir, REMOVED, &format!("{disk}\n"))?;
+    mark_if_erased(dir)
 }
 
-/// Erases the directories of a removed voter, whose metadata is closed. A directory that fails does not stop the others.
+/// Deletes the segments and the index of a removed disk. The disk must be closed, and the store must need none of its shards.
+/// The identity stays, so that a start does not take the directory for a new disk.
+pub fn erase_shards(dir: &Path, disk: DiskId) -> Result<(), Fatal> {
+    require_disk(dir, disk)?;
+    remove_matching(dir, |name| {
+        // `index.damaged` is an index that was set aside.
+        name.split('.').next() == Some(layout::INDEX) || name == index_pointer::POINTER
+    })?;
+    remove_matching(&dir.join(layout::SHARDS).join(SEGMENTS), |_| true)?;
+    mark_if_erased(dir)
+}
+
+/// The disk may have been unmounted or exchanged since the start.
+fn require_disk(dir: &Path, disk: DiskId) -> Result<(), Fatal> {
+    if disk_in(dir) == Some(disk) {
+        return Ok(());
+    }
+    let why = "the removed disk cannot be read here any more";
+    Err(Fatal::new(dir.display(), why))
+}
+
+fn mark_if_erased(dir: &Path) -> Result<(), Fatal> {
+    let has_segments = match std::fs::read_dir(dir.join(layout::SHARDS).join(SEGMENTS)) {
+        Ok(mut files) => files.next().is_some(),
+        Err(error) => error.kind() != io::ErrorKind::NotFound,
+    };
+    match mark_in(dir) {
+        Some(text) if !has_segments && (text == OF_NODE || is_removed(dir)) => {
+            mark(dir, ERASED, &text)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Deletes the metadata and the keys of a removed voter, whose metadata is closed. Shards that are still there stay, because
+/// the node can no longer check that the store has them. A directory that fails does not stop the others.
 pub fn erase_node(dirs: &[PathBuf], key_file: Option<&Path>) -> Result<(), Fatal> {
-    let marked = dirs.iter().map(|dir| mark(dir, OF_NODE));
-    let erased = dirs.iter().map(|dir| erase(dir, key_file));
+    let marked = dirs.iter().map(|dir| mark(dir, REMOVED, OF_NODE));
+    let erased = (dirs.iter()).map(|dir| erase(dir, key_file).and_then(|()| mark_if_erased(dir)));
     let errors: Vec<Fatal> = marked.chain(erased).filter_map(Result::err).collect();
     errors.into_iter().next().map_or(Ok(()), Err)
 }

@@ -5,6 +5,7 @@
 //!   growth, partial_mirror             refuse a start whose added or missing disks would endanger data
 //!   service_record                     remembers the store of a service
 //!   data_dirs                          opens and closes the metadata and the segments
+//!   node_disks                         records the disks that are left after a removal
 //!   rollback, damaged_metadata         finds outdated and damaged metadata before anything is changed
 //!   fast_dirs, file_permissions        `--metadata-dir` and `--index-dir`; the access to all files
 //!   credentials, erasure               the copies of root's keys; the erasure of removed disks and nodes
@@ -36,6 +37,7 @@ pub mod layout;
 pub mod master_key;
 pub mod metadata_files;
 pub mod metadata_keeper;
+pub mod node_disks;
 pub mod partial_mirror;
 pub mod restore_mark;
 pub mod rollback;

@@ -19,7 +19,7 @@ use crate::fast_dirs::{FastDirChoice, FastDirSettings};
 use crate::identity::node_dir::NodeDir;
 use crate::identity::{NEW_DISK, Survey};
 use crate::layout::METADATA;
-use crate::{data_dirs, dir_probe, fast_dirs, metadata_files};
+use crate::{data_dirs, dir_probe, fast_dirs, metadata_files, node_disks};
 
 /// The operator creates this file in a remaining directory. Unlike an option, the file counts for only one start.
 const CONFIRMATION: &str = "cairn-start-alone";
@@ -60,13 +60,16 @@ pub fn check(
     let Some(copies) = present_copies(&used).filter(|copies| *copies != PresentCopies::All) else {
         return Ok(());
     };
-    let present: Vec<&Path> = used.iter().map(PathBuf::as_path).collect();
-    let missing = survey.directories.missing(&present).len();
+    // A removed disk counts for neither half.
+    let (present, missing) = node_disks::present_and_missing(&used).unwrap_or_else(|| {
+        let present: Vec<&Path> = used.iter().map(PathBuf::as_path).collect();
+        (present.len(), survey.directories.missing(&present).len())
+    });
     let has_ssds =
         matches!(fast.metadata, FastDirChoice::At(_)) || fast_dirs::were_ever_chosen(first);
     // Without SSDs, a copy that the only directory lacks was on another data disk, even if no list names that disk.
-    let missing = missing.max(usize::from(used.len() == 1 && !has_ssds));
-    if may_start(used.len(), missing, copies) {
+    let missing = missing.max(usize::from(present == 1 && !has_ssds));
+    if may_start(present, missing, copies) {
         return Ok(());
     }
     let why = format!(

@@ -14,8 +14,9 @@ use cairn_dirs::{dir_probe, erasure, master_key};
 use cairn_keys::MasterKey;
 use cairn_membership::RaftClient;
 use cairn_metadata::raft::RaftHost;
-use cairn_metadata::{Metadata, recorded_check};
+use cairn_metadata::{Metadata, has_proven_key_copy, recorded_check};
 use cairn_storage_node::StorageNode;
+use cairn_world::CheckedFaults;
 
 use super::removal::Eraser;
 use crate::settings::BuildName;
@@ -30,6 +31,8 @@ pub(crate) struct LocalServices {
     /// The calls of the replica. They fail until the process is connected.
     pub(crate) raft: RaftClient,
     pub(crate) budget: ProcessBudget,
+    /// Names the generated master keys that this start could not erase.
+    key_faults: Arc<CheckedFaults>,
 }
 
 /// A replica whose files are open, and which has no master key yet.
@@ -55,6 +58,7 @@ impl LocalServices {
             eraser: None,
             raft: RaftClient::default(),
             budget,
+            key_faults: Arc::default(),
         }
     }
 
@@ -83,6 +87,17 @@ impl LocalServices {
         let location = key_location::locate(source, &all_directories.responding().paths);
         let recorded = recorded_check(&host);
         let key_dirs = place.key_dirs().with_given_file(key_file);
+        if let Some(key) = &given {
+            let supplied = master_key::SuppliedKey {
+                key,
+                file: key_file,
+                has_proven_copy: has_proven_key_copy(&host),
+            };
+            let data = all_directories.responding().paths;
+            self.key_faults
+                .set(key_dirs.erase_generated(supplied, &data));
+            world.health.watch(&self.key_faults);
+        }
         let keys = master_key::keys(given, key_dirs, recorded.as_deref(), &world.entropy);
         let keys = Arc::new(keys.with_location(location));
         let keeper = MetadataKeeper::new(voter, &host, place, directories, fast, &keys);
@@ -99,6 +114,8 @@ impl LocalServices {
         self.eraser = Some(Eraser {
             metadata: Arc::clone(&metadata),
             keeper: Arc::clone(&keeper),
+            storage: Arc::clone(&self.storage),
+            world: world.clone(),
             disks: disks.flatten().flatten().collect(),
             key_file: key_file.map(Path::to_path_buf),
         });

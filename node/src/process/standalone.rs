@@ -76,9 +76,9 @@ impl Standalone {
 
 /// Routes to the disks of this process, which has all disks of the store.
 #[derive(Clone, Debug)]
-struct OwnDisks {
-    node: Arc<StorageNode>,
-    clock: Arc<dyn Clock>,
+pub(super) struct OwnDisks {
+    pub(super) node: Arc<StorageNode>,
+    pub(super) clock: Arc<dyn Clock>,
 }
 
 impl ShardRoutes for OwnDisks {

@@ -61,6 +61,9 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// The disks.
     pub disks: Vec<Disk>,
+    /// The removed disks that a running voter still has among its directories. Other removed disks are not being erased.
+    #[serde(default)]
+    pub removed_disks: Vec<RemovedDisk>,
     /// What the store survives. Null before the store is founded.
     pub survival: Option<Survival>,
     /// The failures that the store tolerates now, counting shards, voters and metadata copies. Null before the store is founded.
@@ -201,6 +204,21 @@ pub struct Disk {
     pub shared_device: Option<String>,
     /// Why the disk is not ready.
     pub detail: Option<String>,
+}
+
+/// The erasure of a disk that was removed from the store.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RemovedDisk {
+    /// The ID, in 32 hexadecimal digits.
+    pub id: String,
+    /// The ID of its node.
+    pub node: String,
+    /// Whether its segments and their index are deleted.
+    pub shards_erased: bool,
+    /// Whether its metadata and keys are deleted.
+    pub secrets_erased: bool,
+    /// Why the erasure has stopped. The node tries again every minute.
+    pub obstacle: Option<String>,
 }
 
 /// The fault tolerance of a store.

@@ -1,8 +1,8 @@
 //! The health of a process as a message.
 
-use cairn_model::limits;
+use cairn_model::{DiskId, limits};
 use cairn_wire::metadata as wire;
-use cairn_world::{Clock, Fault, Fitness, HealthBoard, PurgeReport, PurgeState, lock};
+use cairn_world::{Clock, DiskErasure, Fault, Fitness, HealthBoard, PurgeReport, PurgeState, lock};
 
 /// Describes the health of this process. `system` is its system clock.
 #[must_use]
@@ -23,7 +23,25 @@ pub fn describe(board: &HealthBoard, system: &dyn Clock) -> wire::Health {
         process: process_usage(board),
         metadata_copies: *lock(&board.metadata_copies),
         purge: lock(&board.purge).clone().map(purge_message),
+        erasures: lock(&board.erasures).iter().map(erasure_message).collect(),
     }
+}
+
+fn erasure_message((disk, erasure): (&DiskId, &DiskErasure)) -> wire::DiskErasure {
+    let mut message = wire::DiskErasure {
+        disk: disk.0.to_vec().into(),
+        are_shards_erased: erasure.are_shards_erased,
+        are_secrets_erased: erasure.are_secrets_erased,
+        obstacle: erasure.obstacle.clone().unwrap_or_default(),
+    };
+    shorten_erasure(&mut message);
+    message
+}
+
+fn shorten_erasure(erasure: &mut wire::DiskErasure) {
+    let len = (erasure.obstacle).floor_char_boundary(limits::FAULT_TEXT_LEN_MAX);
+    erasure.obstacle.truncate(len);
+    erasure.disk.truncate(size_of::<DiskId>());
 }
 
 fn purge_message(report: PurgeReport) -> wire::PurgeReport {
@@ -80,6 +98,8 @@ pub(crate) fn bounded(mut health: wire::Health) -> wire::Health {
     health.faults.shrink_to_fit();
     health.faults.iter_mut().for_each(shorten);
     health.purge = health.purge.map(bounded_purge);
+    health.erasures.truncate(limits::DISKS_MAX);
+    health.erasures.iter_mut().for_each(shorten_erasure);
     health
 }
 

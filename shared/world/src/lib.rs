@@ -41,7 +41,8 @@ pub use disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 pub use entropy::Entropy;
 pub use error_message::{Errno, ErrorMessage, errno_of};
 pub use health::{
-    CheckedFaults, Fault, FaultKind, FaultSource, Fitness, HealthBoard, PurgeReport, PurgeState,
+    CheckedFaults, DiskErasure, Fault, FaultKind, FaultSource, Fitness, HealthBoard, PurgeReport,
+    PurgeState,
 };
 pub use idle::IdleClock;
 pub use locks::{ignore_poison, lock, read_lock, write_lock};

@@ -26,7 +26,7 @@ use super::{DiskReport, DiskSource, DiskState, OpenDisk, StorageNode};
 use crate::activity::{Activity, Operation, TICK};
 use crate::settings::{Drive, Settings};
 use crate::volume::offline::OfflineDisk;
-use crate::volume::{OpenError, SharedDevice, Volume, VolumeIdentity};
+use crate::volume::{OpenError, SharedDevice, Volume, VolumeIdentity, open};
 
 /// How often the remaining users of a disk are counted.
 const USERS_POLL: Duration = Duration::from_millis(50);
@@ -52,6 +52,8 @@ pub(super) struct DiskSlot {
     pub(super) state_changed: Arc<Notify>,
     /// Whether the last test of the failed disk has found that it can be read but not written.
     pub(super) is_read_only: AtomicBool,
+    /// Notified when the node gives the disk up.
+    retired: Notify,
     device: Mutex<Arc<SharedDevice>>,
     pub(super) source: DiskSource,
     identity: VolumeIdentity,
@@ -87,6 +89,7 @@ impl DiskSlot {
             activity,
             isolation: Mutex::default(),
             is_read_only: AtomicBool::new(false),
+            retired: Notify::new(),
             device: Mutex::default(),
             source,
             identity: disk.volume.identity,
@@ -122,7 +125,11 @@ impl DiskSlot {
     }
 
     async fn keep(self: Arc<Self>, rounds: &dyn Clock) {
-        tokio::join!(self.keep_open(), self.tend_index(rounds));
+        tokio::select! {
+            biased;
+            () = self.retired.notified() => {}
+            _ = async { tokio::join!(self.keep_open(), self.tend_index(rounds)) } => {}
+        }
     }
 
     /// Tests and fills the mirror of the index, if there is one. An idle process tests a complete mirror less often.
@@ -353,6 +360,28 @@ impl StorageNode {
         tokio::join!(self.watch(), reopen);
     }
 
+    /// Closes a disk that was removed from the store, so that its files can be deleted. The node then lacks that disk.
+    ///
+    /// # Errors
+    /// If no thread can be started, or the directory cannot be locked again.
+    #[boxed]
+    pub async fn retire(&self, disk: DiskId) -> Result<(), OpenError> {
+        let Some(slot) = write_lock(&self.disks).remove(&disk) else {
+            return Ok(());
+        };
+        slot.retired.notify_one();
+        self.state_changed.notify_one();
+        if let Some(disk) = slot.take_out("the disk was removed".to_owned()) {
+            slot.close(disk).await?;
+        }
+        // The lock tells other processes and `--dir` that this process still has the directory.
+        let directory_lock = slot
+            .blocking(|slot| open::lock(slot.source.disk.as_ref()))
+            .await?;
+        lock(&self.retired_locks).push(directory_lock);
+        Ok(())
+    }
+
     /// Like [`StorageNode::close`], but closes all disks at the same time, releases their locks, and does not wait for
     /// one that hangs.
     ///
@@ -361,6 +390,7 @@ impl StorageNode {
     #[boxed]
     pub async fn shut_down(&self) -> Result<(), ShardError> {
         let closed = join_all(self.slots().into_iter().map(DiskSlot::shut_down)).await;
+        lock(&self.retired_locks).clear();
         closed.into_iter().collect()
     }
 }

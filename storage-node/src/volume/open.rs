@@ -242,7 +242,7 @@ fn open_index(engine: &dyn IndexEngine, activity: &Arc<Activity>) -> Result<Inde
 }
 
 /// Locks a directory against other processes.
-pub(super) fn lock(disk: &dyn Disk) -> Result<Box<dyn DiskLock>, OpenError> {
+pub(crate) fn lock(disk: &dyn Disk) -> Result<Box<dyn DiskLock>, OpenError> {
     disk.lock(LOCK).map_err(|error| match error.kind() {
         std::io::ErrorKind::WouldBlock => OpenError::InUse,
         _ => OpenError::Io(identity::named(disk, LOCK, &error)),

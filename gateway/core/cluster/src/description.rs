@@ -1,6 +1,6 @@
 //! The cluster as the administration API shows it. This module does no I/O.
 
-use cairn_api::cluster::{Cluster, Disk, MetadataAudit, Node, Process, Survival};
+use cairn_api::cluster::{Cluster, Disk, MetadataAudit, Node, Process, RemovedDisk, Survival};
 use cairn_api::states::{DiskRollback, DiskTrouble, NodeRole, ProcessState};
 use cairn_wire::metadata::{self as wire, DiskCondition, DiskStatus, Role, Rollback};
 
@@ -50,6 +50,7 @@ impl ClusterInfo {
                 .iter()
                 .map(|disk| render_disk(disk, cluster))
                 .collect(),
+            removed_disks: self.removed_disks(),
             survival: self.survival.as_ref().map(render_survival),
             tolerance: self.tolerance.clone(),
             repair: self
@@ -58,6 +59,26 @@ impl ClusterInfo {
                 .map(|state| repair::describe(state, self)),
             capacity: self.capacity.clone(),
         }
+    }
+
+    fn removed_disks(&self) -> Vec<RemovedDisk> {
+        let mut removed = Vec::new();
+        for report in &self.status.health {
+            for erasure in report.health.iter().flat_map(|health| &health.erasures) {
+                let is_removed = match self.node(report.node) {
+                    Some(node) => node.left_disks.contains(&erasure.disk),
+                    None => self.disks.iter().all(|disk| erasure.disk != disk.id),
+                };
+                removed.extend(is_removed.then(|| RemovedDisk {
+                    id: hex::encode(&erasure.disk),
+                    node: format!("{:016x}", report.node),
+                    shards_erased: erasure.are_shards_erased,
+                    secrets_erased: erasure.are_secrets_erased,
+                    obstacle: Some(erasure.obstacle.clone()).filter(|text| !text.is_empty()),
+                }));
+            }
+        }
+        removed
     }
 
     fn render_node(&self, node: &wire::Node) -> Node {

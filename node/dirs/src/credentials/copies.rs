@@ -33,7 +33,7 @@ impl Credentials {
     /// Brings the copy in a data directory up to date. Call it only after the metadata has accepted the credentials, so
     /// that refused credentials do not replace valid ones. `master` is `None` while an old store has no master key yet.
     pub fn keep(&self, dir: &Path, source: KeySource, master: Option<&MasterKey>) {
-        if erasure::is_erased(dir) {
+        if erasure::is_removed(dir) {
             return;
         }
         let is_damaged = self.is_damaged_in(dir);

@@ -49,6 +49,11 @@ impl MetadataKeeper {
             .collect()
     }
 
+    /// Whether a directory that may have a copy is not on a removed disk.
+    pub fn has_staying_dir(&self) -> bool {
+        self.dirs.iter().any(|(dir, _)| !self.is_removed(dir))
+    }
+
     /// Whether a directory has a complete copy now.
     pub fn has_copy(&self, dir: &Path) -> bool {
         self.mirror().state(dir) == CopyState::Complete
