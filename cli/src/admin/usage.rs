@@ -124,6 +124,7 @@ fn line(usage: &Usage, sizes: SizeArgs) -> String {
         quota,
         counting,
         importing,
+        ..
     } = usage;
     let bytes = sizes.with_unit(*bytes);
     let quota = format!(

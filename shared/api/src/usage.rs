@@ -71,6 +71,9 @@ pub struct Usage {
     /// Whether a live import is filling the bucket. The objects that have not arrived are not counted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub importing: bool,
+    /// The job that is still filling the bucket, if the bucket is a fork. Lists of buckets omit this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fork_job: Option<String>,
 }
 
 /// The result of a request that ends the target leases of an account.

@@ -316,7 +316,9 @@ impl Jobs {
         Ok(info)
     }
 
-    pub(super) fn name_for(&self, kind: &str) -> String {
+    /// Returns a new name for a job of a kind.
+    #[must_use]
+    pub fn name_for(&self, kind: &str) -> String {
         let mut random = [0; RANDOM_LEN];
         self.service.entropy.fill(&mut random);
         let letter = |byte: u8| LETTERS.get(usize::from(byte % 32)).copied();
@@ -349,6 +351,7 @@ impl Jobs {
             })
         };
         let session = self.service.enter().await?;
+        let target = order.specification.pointer("/to/bucket");
         let submit = wire::SubmitJob {
             name: name.to_owned(),
             kind: kind.to_owned(),
@@ -356,6 +359,7 @@ impl Jobs {
             progress: progress(is_incomplete)?,
             held: is_incomplete,
             snapshots: rows::snapshots_read_by(&order.specification),
+            target_bucket: target.and_then(Value::as_str).unwrap_or("").to_owned(),
         };
         session.propose(Command::SubmitJob(submit)).await?;
         if !is_incomplete {

@@ -10,8 +10,8 @@ use cairn_wire::metadata::{CreateBucket, DeleteBucket};
 use crate::BucketSnapshots;
 
 impl BucketSnapshots<'_> {
-    /// Creates the bucket `to`, and then awaits `submission`, which starts the copy of a snapshot. If that fails, the
-    /// empty bucket is deleted, so that the request can be repeated.
+    /// Creates the bucket `to`, and then awaits `submission`, which starts the copy of a snapshot under the name `job`. If
+    /// that fails, the empty bucket is deleted, so that the request can be repeated.
     ///
     /// # Errors
     /// `BucketAlreadyExists`, also for a bucket of the caller, `InvalidRequest` if the Deny statements cannot be copied, and
@@ -20,10 +20,11 @@ impl BucketSnapshots<'_> {
         &self,
         name: &str,
         to: &BucketName,
+        job: &str,
         submission: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         self.service.snapshot_id(&self.access, name, "").await?;
-        let bucket = self.create_target(name, to).await?;
+        let bucket = self.create_target(name, to, job).await?;
         let submitted = submission.await;
         if submitted.is_err() {
             let command = Command::DeleteBucket(DeleteBucket {
@@ -38,7 +39,12 @@ impl BucketSnapshots<'_> {
     }
 
     #[boxed]
-    async fn create_target(&self, snapshot: &str, to: &BucketName) -> Result<u64, S3Error> {
+    async fn create_target(
+        &self,
+        snapshot: &str,
+        to: &BucketName,
+        job: &str,
+    ) -> Result<u64, S3Error> {
         let origin = self.access.origin();
         self.service.identities.check_own(
             origin,
@@ -62,6 +68,7 @@ impl BucketSnapshots<'_> {
             owner: owner.clone(),
             settings: self.service.inherited_settings(source, to).await?,
             is_local: self.access.bucket().is_local,
+            fork_job: job.to_owned(),
             ..CreateBucket::default()
         });
         match self
@@ -105,7 +112,10 @@ mod tests {
         ] {
             let to = BucketName::parse(to).unwrap();
             let refused = async { Err::<(), _>(S3Error::new(Code::SlowDown)) };
-            let error = snapshots.fork("monday", &to, refused).await.unwrap_err();
+            let error = snapshots
+                .fork("monday", &to, "job", refused)
+                .await
+                .unwrap_err();
             assert_eq!(error.code(), code);
             assert_eq!(gateway.service.bucket(&to).await.unwrap().is_some(), exists);
         }

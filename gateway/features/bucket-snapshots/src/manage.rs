@@ -126,6 +126,7 @@ impl<'a> BucketSnapshots<'a> {
         let alias = BucketName::of_snapshot(self.alias(name))?;
         let bucket = self.access.bucket();
         self.service.require_imported(bucket, "a snapshot").await?;
+        self.access.require_filled()?;
         let command = Command::CreateBucketSnapshot(wire::CreateBucketSnapshot {
             bucket: self.access.bucket().id,
             name: name.to_owned(),

@@ -55,7 +55,10 @@ pub(crate) async fn authorize(
     if !is_named && !service.allows(&access, listing).await? {
         return Ok(SearchedBucket::Denied);
     }
-    service.record(&access, listing).await?;
+    // A search of several buckets skips an unfinished fork instead of failing.
+    if is_named || access.require_filled().is_ok() {
+        service.record(&access, listing).await?;
+    }
     Ok(SearchedBucket::Open(access))
 }
 

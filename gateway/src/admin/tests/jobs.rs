@@ -1,4 +1,5 @@
 mod destinations;
+mod forks;
 mod locks;
 mod permissions;
 mod restores;

@@ -167,6 +167,32 @@ async fn a_version_does_not_expire_before_it_is_replicated() {
 }
 
 #[tokio::test]
+async fn the_objects_of_a_fork_age_from_the_fork_on() {
+    // Only an encrypted object is copied by itself, which stores its time in another field.
+    for headers in [&[][..], &[("x-amz-server-side-encryption", "AES256")]] {
+        let site = with_short_days().await;
+        call(&site, Method::PUT, "/bucket?versioning", ENABLED).await;
+        for target in ["/bucket/a", "/bucket/z"] {
+            site.call_with(Method::PUT, target, headers, "x").await;
+        }
+        call(&site, Method::PUT, "/bucket--old-s3alias", "").await;
+        site.metadata.advance(100 * DAY);
+        let fork = "/v1/buckets/bucket/snapshots/old/fork";
+        call(&site, Method::POST, fork, r#"{"to": "trial"}"#).await;
+        // The second rule shows that a pass has gone beyond the first key.
+        let rules = "<LifecycleConfiguration>\
+            <Rule><Status>Enabled</Status><Prefix>a</Prefix><Expiration><Days>90</Days></Expiration></Rule>\
+            <Rule><Status>Enabled</Status><Prefix>z</Prefix><Expiration><Days>1</Days></Expiration></Rule>\
+            </LifecycleConfiguration>";
+        until(&site, Method::GET, "/trial/z", |got| got.status == 200).await;
+        call(&site, Method::PUT, "/trial?lifecycle", rules).await;
+        site.metadata.advance(DAY);
+        until(&site, Method::GET, "/trial/z", |got| got.status == 404).await;
+        call(&site, Method::GET, "/trial/a", "").await;
+    }
+}
+
+#[tokio::test]
 async fn forgotten_uploads_are_aborted() {
     let site = with_short_days().await;
     let abort = "<AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation>\

@@ -69,15 +69,16 @@ pub(super) async fn fork(call: Call<routes::ForkSnapshot>) -> ApiResult<Job> {
         "overwrite": false,
         "preserve": true,
     });
+    let name = call.jobs.name_for("copy");
     let job = NewJob {
         kind: "copy".to_owned(),
-        name: None,
+        name: Some(name.clone()),
         specification,
         share: None,
         report: None,
     };
     let (to, submit) = (BucketName::parse(&to)?, call.jobs.submit(&call.origin, job));
-    Ok(snapshots.fork(&call.route.name, &to, submit).await?)
+    Ok(snapshots.fork(&call.route.name, &to, &name, submit).await?)
 }
 
 pub(super) async fn put_default_schedule(

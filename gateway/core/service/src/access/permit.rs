@@ -126,6 +126,9 @@ impl Service {
         } else {
             self.evaluate(access, intent).await?
         };
+        if decided.is_ok() && purpose != Purpose::Probe && !matches!(intent, Intent::Bucket(_)) {
+            current.as_ref().unwrap_or(access).require_filled()?;
+        }
         let is_logged = match purpose {
             Purpose::Access => true,
             Purpose::Precheck => decided.is_err(),

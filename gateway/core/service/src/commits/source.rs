@@ -72,6 +72,7 @@ impl Service {
         Ok(Operation::Copy(wire::CommitCopy {
             owner: self.new_object(&permit, None).await?.owner,
             source_bucket: Some(snapshot.bucket().id),
+            keeps_time: access.keeps_source_times(),
             ..copy
         }))
     }

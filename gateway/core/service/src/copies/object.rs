@@ -124,6 +124,7 @@ impl Service {
                 copy: &copy,
                 new: &new,
                 class: &class,
+                original_ms: self.original_ms_of_copy(access, copy.key, &source).await?,
                 encryption,
             };
             let copied = if by_reference {
@@ -143,6 +144,26 @@ impl Service {
             }
         }
         Err(source::changed_too_often())
+    }
+
+    /// Returns the time that a copy keeps from its source, or 0. Clients that order the history of a key by time would misread
+    /// a version that is older than the delete marker below it.
+    #[boxed]
+    async fn original_ms_of_copy(
+        &self,
+        access: &BucketAccess,
+        key: &ObjectKey,
+        source: &Source<'_>,
+    ) -> Result<u64, S3Error> {
+        if !access.keeps_source_times() {
+            return Ok(0);
+        }
+        let time = attributes::modified(&source.object);
+        let below = self
+            .named_row(access, to_bytes(key), Version::Newest)
+            .await?;
+        let would_backdate = below.is_some_and(|row| attributes::modified(&row) > time);
+        Ok(if would_backdate { 0 } else { time.millis() })
     }
 
     fn data_key_of_copy(&self, source: &Source<'_>, by_reference: bool) -> DataKey {
@@ -219,6 +240,7 @@ impl Service {
             copy: &copy,
             new: &new,
             class: &row.storage_class,
+            original_ms: 0,
             encryption: Some(self.encrypt_key(access, chosen, data_key).await?),
         };
         let copied = if by_reference {
@@ -443,6 +465,8 @@ struct NewCopy<'a> {
     new: &'a NewObject,
     /// The storage class in the form of rows.
     class: &'a str,
+    /// The time that clients see instead of that of the commit, or 0.
+    original_ms: u64,
     encryption: Option<ObjectEncryption>,
 }
 
@@ -469,6 +493,9 @@ impl NewCopy<'_> {
             storage_class: self.class.to_owned(),
             acl: self.new.acl.clone(),
             encryption: self.encryption.as_ref().map(|known| known.row.clone()),
+            original_ms: self.original_ms,
+            // An import must treat the copy as a client's version, like one from a backup.
+            recovered: self.original_ms != 0,
             ..Default::default()
         }
     }

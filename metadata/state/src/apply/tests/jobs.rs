@@ -283,3 +283,40 @@ fn a_job_that_the_gateway_has_not_checked_prevents_the_deletion_of_a_snapshot() 
     state.done(steer("late", JobState::Cancelled));
     state.done(deletion);
 }
+
+#[test]
+fn a_bucket_names_the_job_of_its_fork_while_that_job_is_open() {
+    for (level, shown) in [(27, ""), (28, "fork")] {
+        let mut state = State::with_versioning_at(level, Versioning::None);
+        let created = state.done(Command::CreateBucket(cairn_wire::metadata::CreateBucket {
+            name: "trial".into(),
+            owner: "alice".into(),
+            fork_job: "fork".into(),
+            ..Default::default()
+        }));
+        let key = crate::keyspace::bucket::BucketKey(created.number);
+        let fork_job = |state: &State| state.row(&key).unwrap().fork_job;
+        for name in ["other", "fork"] {
+            assert_eq!(fork_job(&state), shown);
+            state.done(Command::SubmitJob(SubmitJob {
+                name: name.into(),
+                kind: "copy".into(),
+                target_bucket: "trial".into(),
+                ..SubmitJob::default()
+            }));
+        }
+        state.done(steer("other", JobState::Cancelled));
+        assert_eq!(fork_job(&state), shown);
+        let session = state.begin();
+        let failure = StepJob {
+            ended: JobState::Failed.into(),
+            ..step("fork", 0)
+        };
+        state.done_in(session, Command::StepJob(failure));
+        assert_eq!(fork_job(&state), "");
+        state.done(steer("fork", JobState::Active));
+        assert_eq!(fork_job(&state), shown);
+        state.done(steer("fork", JobState::Cancelled));
+        assert_eq!(fork_job(&state), "");
+    }
+}
