@@ -6,6 +6,7 @@ use cairn_requests::json::{self, JsonError};
 use cairn_s3::conditions::EtagMatch;
 use cairn_s3::range::{ByteRange, Span};
 use cairn_s3::{Code, Head, S3Error};
+use cairn_service::BucketAccess;
 use cairn_service::chunks::{ChunkError, ChunkInfo, EMPTY, ReadChunk, StoredChunk};
 use http::header::{
     ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderMap, HeaderName,
@@ -121,12 +122,16 @@ pub(super) fn report_stored(
 }
 
 /// Handles a `GET`: returns the chunk or a range of it.
-pub(super) async fn get(reach: &ChunkReach<'_>, hash: Sha256) -> Result<Response<Body>, JsonError> {
+pub(super) async fn get(
+    reach: &ChunkReach<'_>,
+    counted_for: Option<&BucketAccess>,
+    hash: Sha256,
+) -> Result<Response<Body>, JsonError> {
     let caller = reach.caller;
     let read = admit_read(reach, hash).await?;
     let (info, body) = caller
         .service()
-        .get_chunk(&caller.origin.user, hash, &read)
+        .get_chunk(&caller.origin.user, counted_for, hash, &read)
         .await?;
     let body = caller.outgoing(body);
     Ok(render(hash, info, body))

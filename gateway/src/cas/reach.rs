@@ -10,6 +10,7 @@ use cairn_model::Sha256;
 use cairn_requests::Caller;
 use cairn_requests::json::JsonError;
 use cairn_s3::{BucketName, Hosts, ObjectKey, Query, Target};
+use cairn_service::BucketAccess;
 use cairn_service::access::BucketRequest;
 use cairn_service::chunks::{ChunkTarget, EMPTY, LeaseHolder};
 use cairn_service::objects::Version;
@@ -80,6 +81,15 @@ impl<'a> ChunkReach<'a> {
             base,
             target,
         })
+    }
+
+    /// Counts the request for the bucket of its target, or else of its base, and returns that bucket.
+    pub(super) async fn count_request(&self) -> Option<BucketAccess> {
+        let named = self.target.as_ref().or(self.base.as_ref());
+        let (service, bucket) = (self.caller.service(), named.map(|object| &object.bucket));
+        service
+            .count_chunk_request(&self.caller.origin, bucket)
+            .await
     }
 
     /// Returns the holder of the leases for the target.

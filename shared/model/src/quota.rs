@@ -10,7 +10,7 @@ pub enum QuotaHolder {
 }
 
 impl QuotaHolder {
-    /// Returns the noun for messages. The state machine also sends it as the detail of a refusal.
+    /// Returns the noun for messages. Below feature level 28, it is also the detail of a refusal.
     pub fn name(self) -> &'static str {
         match self {
             Self::Bucket => "bucket",
@@ -68,7 +68,68 @@ impl QuotaRoom {
     }
 }
 
+/// The numbers of a write that a quota has refused. Their text is the detail of the state machine's refusal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuotaExcess<'a> {
+    pub holder: QuotaHolder,
+    /// What is counted: `bytes`, `versions` or [`QuotaExcess::PART_BYTES`].
+    pub unit: &'a str,
+    /// The domain of the account whose figures these are.
+    pub domain: u64,
+    pub limit: u64,
+    pub used: u64,
+    pub requested: u64,
+}
+
+impl<'a> QuotaExcess<'a> {
+    /// The unit for the parts of all unfinished multipart uploads.
+    pub const PART_BYTES: &'static str = "part-bytes";
+
+    /// Returns the detail of the refusal.
+    pub fn detail(&self) -> String {
+        let (holder, unit, domain) = (self.holder.name(), self.unit, self.domain);
+        let (limit, used, requested) = (self.limit, self.used, self.requested);
+        format!("{holder} {unit} {domain} {limit} {used} {requested}")
+    }
+
+    /// Reads the detail of a refusal, if it has numbers.
+    pub fn parse(detail: &'a str) -> Option<Self> {
+        let mut words = detail.split(' ');
+        let (holder, unit) = (words.next()?, words.next()?);
+        let holders = [QuotaHolder::Bucket, QuotaHolder::Account];
+        let mut number = || words.next()?.parse().ok();
+        Some(Self {
+            holder: holders.into_iter().find(|one| one.name() == holder)?,
+            unit,
+            domain: number()?,
+            limit: number()?,
+            used: number()?,
+            requested: number()?,
+        })
+    }
+}
+
 impl QuotaUse {
+    /// Describes a write that exceeds the quota by adding `growth`.
+    pub fn excess(self, holder: QuotaHolder, domain: u64, growth: Amount) -> QuotaExcess<'static> {
+        let Self { quota, stored, .. } = self;
+        let (unit, limit, used, requested) = if self.is_exceeded_by(Amount::of_bytes(growth.bytes))
+        {
+            let used = stored.bytes.saturating_add(self.leased_bytes);
+            ("bytes", quota.bytes, used, growth.bytes)
+        } else {
+            ("versions", quota.versions, stored.versions, growth.versions)
+        };
+        QuotaExcess {
+            holder,
+            unit,
+            domain,
+            limit,
+            used,
+            requested,
+        }
+    }
+
     /// Returns what the quota still allows.
     pub fn room(self) -> QuotaRoom {
         let room = |limit: u64, used| (limit != 0).then(|| limit.saturating_sub(used));

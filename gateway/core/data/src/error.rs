@@ -4,13 +4,13 @@
 //! its reason goes to the log.
 
 use cairn_model::DiskId;
-use cairn_model::quota::QuotaHolder;
+use cairn_model::quota::{QuotaExcess, QuotaHolder};
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::Refusal;
 
 use crate::metadata::{CommitError, QueryError};
 use crate::read_body::Aborted;
-use crate::{ReadError, WriteError};
+use crate::{ReadError, WriteError, origin};
 
 /// Tells a client what a failed query means.
 impl From<QueryError> for S3Error {
@@ -74,10 +74,10 @@ impl From<CommitError> for S3Error {
 #[must_use]
 pub fn of_refusal(refusal: Refusal, detail: &str) -> S3Error {
     let code = match refusal {
-        Refusal::QuotaExceeded if detail == QuotaHolder::Account.name() => {
-            return quota_exceeded(QuotaHolder::Account);
+        Refusal::QuotaExceeded => {
+            return QuotaExcess::parse(detail)
+                .map_or_else(|| over_quota(detail, ""), quota_exceeded);
         }
-        Refusal::QuotaExceeded => return over_quota(detail, ""),
         Refusal::ObjectLocked => {
             let message = "Access Denied because object protected by object lock.";
             return S3Error::because(Code::AccessDenied, message);
@@ -153,15 +153,25 @@ pub fn still_counting() -> S3Error {
     S3Error::because(Code::ServiceUnavailable, message)
 }
 
-/// Tells a client whose quota does not allow a write.
-pub fn quota_exceeded(holder: QuotaHolder) -> S3Error {
-    let hint = match holder {
-        QuotaHolder::Bucket => "",
-        QuotaHolder::Account => {
-            " The chunks of unfinished uploads count too, for up to seven days."
-        }
+/// Tells a client whose quota does not allow a write. A bucket can accept writes of strangers, who get no numbers.
+pub fn quota_exceeded(excess: QuotaExcess<'_>) -> S3Error {
+    let (unit, hint) = match (excess.unit, excess.holder) {
+        (QuotaExcess::PART_BYTES, _) => (
+            "bytes",
+            " The quota also limits the parts of unfinished multipart uploads. Complete or abort some of these uploads.",
+        ),
+        ("bytes", QuotaHolder::Account) => (
+            "bytes",
+            " The chunks of unfinished uploads count too, for up to seven days.",
+        ),
+        (unit, _) => (unit, ""),
     };
-    over_quota(holder.name(), hint)
+    if !origin::caller_sees_usage_of(excess.domain) {
+        return over_quota(excess.holder.name(), hint);
+    }
+    let (limit, used, requested) = (excess.limit, excess.used, excess.requested);
+    let numbers = format!(" Limit: {limit} {unit}, used: {used}, requested: {requested}.{hint}");
+    over_quota(excess.holder.name(), &numbers)
 }
 
 fn over_quota(holder: &str, hint: &str) -> S3Error {

@@ -4,6 +4,7 @@
 //! it on or can forget it.
 
 use std::any::Any;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
@@ -29,6 +30,11 @@ pub trait Principal: Send + Sync {
     /// Returns the store that replicates as this identity, if one does. Its name is empty if it is not known.
     fn replica_of(&self) -> Option<String> {
         None
+    }
+
+    /// Returns whether the identity may learn the usage and the quotas of the account with this domain.
+    fn sees_usage_of(&self, _domain: u64) -> bool {
+        false
     }
 }
 
@@ -76,6 +82,8 @@ pub struct Cause {
     operation: OnceLock<&'static str>,
     /// The buckets that have passed the change on, if replication has sent the request.
     route: OnceLock<String>,
+    /// Whether the metrics of buckets and accounts have yet to count the request.
+    is_uncounted: AtomicBool,
 }
 
 impl Cause {
@@ -85,6 +93,7 @@ impl Cause {
         Arc::new(Self {
             request,
             job: None,
+            is_uncounted: AtomicBool::new(true),
             allowance: OnceLock::new(),
             caller: OnceLock::new(),
             operation: OnceLock::new(),
@@ -101,6 +110,7 @@ impl Cause {
         Arc::new(Self {
             request: RequestId::new([0; 16]),
             job: Some(name.to_owned()),
+            is_uncounted: AtomicBool::new(false),
             allowance: OnceLock::new(),
             caller: OnceLock::from(principal),
             operation: OnceLock::from("job"),
@@ -221,6 +231,18 @@ pub fn operation() -> Option<&'static str> {
     CAUSE
         .try_with(|cause| cause.operation.get().copied())
         .ok()?
+}
+
+/// Returns true for the first call during a request, so that a request which opens several buckets is counted once.
+pub fn take_uncounted_request() -> bool {
+    let take = |cause: &Arc<Cause>| cause.is_uncounted.swap(false, Ordering::Relaxed);
+    CAUSE.try_with(take).unwrap_or(false)
+}
+
+/// As [`Principal::sees_usage_of`], for the caller of the current task.
+pub(crate) fn caller_sees_usage_of(domain: u64) -> bool {
+    let sees = |cause: &Arc<Cause>| Some(cause.caller.get()?.sees_usage_of(domain));
+    CAUSE.try_with(sees) == Ok(Some(true))
 }
 
 /// Notes the position of a change that the request has made. It can be empty.

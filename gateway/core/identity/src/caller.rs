@@ -263,6 +263,11 @@ impl Principal for User {
     fn replica_of(&self) -> Option<String> {
         self.replica_of.clone()
     }
+
+    fn sees_usage_of(&self, domain: u64) -> bool {
+        let is_signed = !matches!(self.identity, Identity::Anonymous);
+        self.is_operator() || (is_signed && self.domain == DomainId(domain))
+    }
 }
 
 /// Returns the number of an account. One from Ceph keeps its number, which is its ID. Others have a drawn number, or 0

@@ -10,6 +10,7 @@ use cairn_api::usage::{Quota, UploadRoom, Usage, UsagePage};
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
+use cairn_identity::User;
 use cairn_model::quota::{Amount, QuotaHolder, QuotaRoom, QuotaUse};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
@@ -42,6 +43,7 @@ fn describe(name: &str, account: &str, answer: wire::UsageAnswer) -> Usage {
         },
         counting: answer.counting,
         importing: false,
+        fork_job: None,
     }
 }
 
@@ -54,6 +56,7 @@ pub struct PlannedUsage {
 
 /// The quotas that apply to a write.
 struct Quotas {
+    domain: u64,
     bucket: QuotaUse,
     account: QuotaUse,
 }
@@ -65,7 +68,11 @@ impl Quotas {
             (QuotaHolder::Account, self.account),
         ] {
             if quota.is_exceeded_by(growth) {
-                return Err(error::quota_exceeded(holder));
+                return Err(error::quota_exceeded(quota.excess(
+                    holder,
+                    self.domain,
+                    growth,
+                )));
             }
         }
         Ok(())
@@ -127,7 +134,10 @@ impl Service {
 
     async fn usage_of(&self, bucket: &wire::Bucket) -> Result<Usage, S3Error> {
         let answer = self.path.metadata.usage(of_bucket(bucket)).await?;
-        Ok(describe(&bucket.name, &bucket.owner, answer))
+        Ok(Usage {
+            fork_job: Some(bucket.fork_job.clone()).filter(|job| !job.is_empty()),
+            ..describe(&bucket.name, &bucket.owner, answer)
+        })
     }
 
     /// Returns what the buckets of an account contain.
@@ -172,15 +182,20 @@ impl Service {
         })
     }
 
-    /// Returns the buckets or accounts that contain the most bytes, at most `most`.
+    /// Returns the buckets or accounts that contain the most bytes, at most `most`. This lists all of them, so it also
+    /// drops the traffic counters of those that any gateway has deleted.
     ///
     /// # Errors
     /// As [`Service::bucket_usage`].
     #[boxed]
     pub async fn largest(&self, holders: QuotaHolder, most: usize) -> Result<Vec<Usage>, S3Error> {
         let (mut largest, mut after) = (Vec::new(), String::new());
+        let mut deleted = self.traffic.names(holders);
         loop {
             let page = self.list_usage(holders, &after).await?;
+            for usage in &page.usages {
+                deleted.remove(&usage.name);
+            }
             largest.extend(page.usages);
             largest.sort_by_key(|usage: &Usage| {
                 let open = usage.open_upload_bytes.unwrap_or(0);
@@ -194,9 +209,11 @@ impl Service {
             largest.truncate(most);
             match page.next {
                 Some(next) => after = next,
-                None => return Ok(largest),
+                None => break,
             }
         }
+        self.traffic.forget(holders, &deleted);
+        Ok(largest)
     }
 
     /// Replaces the quota of a bucket or an account, and returns its usage. What is already there stays.
@@ -265,17 +282,17 @@ impl Service {
     #[boxed]
     pub(crate) async fn check_new_chunk(
         &self,
-        account: &str,
+        user: &User,
         length: u64,
         replaces: Option<&ChunkTarget>,
     ) -> Result<u64, S3Error> {
         // No bucket has such a name.
-        let name = format!("/{account}");
+        let name = format!("/{}", user.id);
         let begun = self.clock.monotonic();
         if self.unlimited.get(&name, begun).is_some() {
             return Ok(0);
         }
-        let answer = self.path.metadata.usage(of_account(account)).await?;
+        let answer = self.path.metadata.usage(of_account(&user.id)).await?;
         let quota = quota_use(answer.quota, answer.usage, answer.leased_bytes);
         if quota.quota.bytes == 0 {
             self.unlimited.put(&name, begun, Some(&()));
@@ -286,11 +303,10 @@ impl Service {
             let replaced = self.replaced_version(access.bucket(), key.as_str().as_bytes());
             allowance = replaced.await?.map_or(0, |version| version.length);
         }
-        if quota
-            .with_allowance(allowance)
-            .is_exceeded_by(Amount::of_bytes(length))
-        {
-            return Err(error::quota_exceeded(QuotaHolder::Account));
+        let growth = Amount::of_bytes(length);
+        if quota.with_allowance(allowance).is_exceeded_by(growth) {
+            let excess = quota.excess(QuotaHolder::Account, user.domain.0, growth);
+            return Err(error::quota_exceeded(excess));
         }
         Ok(allowance)
     }
@@ -365,6 +381,7 @@ impl Service {
             return Ok(None);
         }
         Ok(Some(Quotas {
+            domain: bucket.domain,
             bucket: quota_use(in_bucket.quota, in_bucket.usage, in_bucket.leased_bytes),
             account: quota_use(in_account.quota, in_account.usage, in_account.leased_bytes),
         }))

@@ -101,6 +101,64 @@ async fn a_quota_refuses_what_would_exceed_it() {
     assert_eq!(own.status, 403, "only the operator sets quotas");
 }
 
+#[tokio::test]
+async fn only_the_account_and_the_operator_learn_the_numbers_of_an_exceeded_quota() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let policy = json!({"Statement": {
+        "Effect": "Allow", "Principal": "*", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::bucket/*",
+    }});
+    call(
+        &site,
+        "alice",
+        Method::PUT,
+        "/bucket?policy",
+        &policy.to_string(),
+    )
+    .await;
+    put(&site, "a", 60).await;
+    // The gateway refuses a long body early, and the state machine refuses a short one.
+    for (holder, length) in [
+        ("buckets/bucket", 41),
+        ("buckets/bucket", 5_000_000),
+        ("accounts/alice", 41),
+    ] {
+        let quota = format!("/v1/{holder}/quota");
+        assert_eq!(limit(&site, &quota, r#"{"bytes":100}"#).await, 200);
+        let body = "x".repeat(length);
+        let numbers = format!("Limit: 100 bytes, used: 60, requested: {length}.");
+        for (name, sees) in [("alice", true), ("root", true), ("bob", false)] {
+            let message = call(&site, name, Method::PUT, "/bucket/b", &body)
+                .await
+                .element("Message");
+            assert!(message.contains("exceed the quota"), "{message}");
+            assert_eq!(message.contains(&numbers), sees, "{name}: {message}");
+            assert_eq!(message.contains("100"), sees, "{name}: {message}");
+        }
+        let unsigned = http::Request::put("/bucket/b")
+            .header("host", "s3.test")
+            .header("content-length", length);
+        let anonymous = site
+            .send(unsigned.body(Bytes::new()).unwrap(), body.into())
+            .await;
+        assert_eq!(anonymous.refusal().1, "QuotaExceeded");
+        assert!(!anonymous.element("Message").contains("100"));
+        assert_eq!(limit(&site, &quota, "{}").await, 200);
+    }
+    limit(
+        &site,
+        "/v1/buckets/bucket/quota",
+        r#"{"bytes":100,"versions":1}"#,
+    )
+    .await;
+    let refused = call(&site, "alice", Method::PUT, "/bucket/b", "x")
+        .await
+        .text();
+    assert!(
+        refused.contains("Limit: 1 versions, used: 1, requested: 1."),
+        "{refused}"
+    );
+}
+
 /// Sends the head of an upload without its body. Returns the response, if there is one.
 async fn begin(site: &Site, target: &str, length: &str) -> Option<u16> {
     let unsigned = [("x-amz-content-sha256", "UNSIGNED-PAYLOAD")];

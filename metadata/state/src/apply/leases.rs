@@ -140,7 +140,13 @@ pub(super) fn put(
     }
     // Renewing a lease is always possible.
     if reply.number > 0 {
-        usage::check_leased(txn, command.domain, leased_before, command.allowance)?;
+        usage::check_leased(
+            txn,
+            context,
+            command.domain,
+            leased_before,
+            command.allowance,
+        )?;
     }
     Ok(reply)
 }

@@ -8,9 +8,9 @@ use std::ops::Bound;
 use bytes::Bytes;
 use cairn_model::format_version::{LEVEL_OF_ORGANISATIONS, LEVEL_OF_SAFE_DEFAULTS};
 use cairn_model::limits;
-use cairn_model::quota::{Amount, QuotaHolder};
+use cairn_model::quota::{Amount, QuotaExcess, QuotaHolder};
 use cairn_store::prefix_end;
-use cairn_wire::metadata::{Bucket, Refusal, Reply, Versioning};
+use cairn_wire::metadata::{Bucket, Reply, Versioning};
 use cairn_wire::rules::quota_use;
 
 use super::{Context, Stop, Transaction, reply_with, usage, versions};
@@ -46,8 +46,8 @@ pub(super) fn replace_part(
     record(txn, bucket, upload, bytes)
 }
 
-/// Refuses a part that has lengthened its upload to `length`, if the upload could not be completed within a quota, or if the
-/// parts of all open uploads together exceed that quota.
+/// Refuses a part that has lengthened its upload by `added` to `length`, if the upload could not be completed within a quota, or
+/// if the parts of all open uploads together exceed that quota.
 ///
 /// Parts and objects do not share one sum, because then uploads that replace objects in a full bucket would refuse each other.
 pub(super) fn check_quotas(
@@ -56,6 +56,7 @@ pub(super) fn check_quotas(
     bucket: &Bucket,
     key: &[u8],
     length: u64,
+    added: u64,
 ) -> Result<(), Stop> {
     if !context.cluster()?.has_level(LEVEL_OF_SAFE_DEFAULTS) {
         return Ok(());
@@ -75,16 +76,21 @@ pub(super) fn check_quotas(
         let stored = row.usage.unwrap_or_default().bytes;
         let replaced = replaced_length(txn, bucket, key)?.min(stored);
         let growth = Amount::of_bytes(length.saturating_sub(replaced));
-        if quota_use(row.quota, row.usage, 0).is_exceeded_by(growth) {
-            return Err(usage::exceeded(holder));
+        let in_use = quota_use(row.quota, row.usage, 0);
+        let excess = in_use.excess(holder, bucket.domain, growth);
+        if in_use.is_exceeded_by(growth) {
+            return Err(usage::exceeded(context, excess));
         }
         // If the usage is above the quota already, objects can still be replaced with ones that are not longer.
         if row.open_upload_bytes > quota.max(stored) {
-            let detail = format!(
-                "{}, which also limits the parts of its unfinished multipart uploads. Complete or abort some of these uploads",
-                holder.name()
-            );
-            return Err(Stop::Refused(Refusal::QuotaExceeded, detail));
+            let excess = QuotaExcess {
+                unit: QuotaExcess::PART_BYTES,
+                limit: quota,
+                used: row.open_upload_bytes.saturating_sub(added),
+                requested: added,
+                ..excess
+            };
+            return Err(usage::exceeded(context, excess));
         }
     }
     Ok(())

@@ -153,7 +153,14 @@ pub(super) fn put_part(
     open_uploads::replace_part(txn, bucket.id, &mut upload, old.length, length)?;
     if length > old.length {
         let total = upload.counted_bytes.unwrap_or(length);
-        open_uploads::check_quotas(txn, context, &bucket, &command.key, total)?;
+        open_uploads::check_quotas(
+            txn,
+            context,
+            &bucket,
+            &command.key,
+            total,
+            length - old.length,
+        )?;
     }
     let part = PartRow {
         length,

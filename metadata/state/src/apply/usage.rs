@@ -7,8 +7,9 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::limits;
-use cairn_model::quota::{Amount, QuotaHolder};
+use cairn_model::quota::{Amount, QuotaExcess, QuotaHolder};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, CountUsage, PutQuota, Quota, Refusal, Reply, Usage,
@@ -107,24 +108,36 @@ pub(crate) fn record(
         is_unlimited: delta.is_unlimited || context.defers_quotas,
         ..delta
     };
-    let row = add(row, delta, QuotaHolder::Bucket)?;
+    let row = add(context, bucket, row, delta, QuotaHolder::Bucket)?;
     txn.put(&bucket_key, &row);
     let account_key = AccountUsageKey(bucket.domain);
     let row = txn.get(&account_key)?.unwrap_or_default();
-    let row = add(row, delta, QuotaHolder::Account)?;
+    let row = add(context, bucket, row, delta, QuotaHolder::Account)?;
     txn.put(&account_key, &row);
     Ok(())
 }
 
-pub(super) fn exceeded(holder: QuotaHolder) -> Stop {
-    Stop::Refused(Refusal::QuotaExceeded, holder.name().to_owned())
+pub(super) fn exceeded(context: &Context, excess: QuotaExcess<'_>) -> Stop {
+    // Older gateways show the whole detail to any caller.
+    let detail = if context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+        excess.detail()
+    } else {
+        excess.holder.name().to_owned()
+    };
+    Stop::Refused(Refusal::QuotaExceeded, detail)
 }
 
-fn add(row: UsageRow, delta: Delta, holder: QuotaHolder) -> Result<UsageRow, Stop> {
-    if !delta.is_unlimited
-        && quota_use(row.quota, row.usage, row.leased_bytes).is_exceeded_by(delta.growth())
-    {
-        return Err(exceeded(holder));
+fn add(
+    context: &Context,
+    bucket: &Bucket,
+    row: UsageRow,
+    delta: Delta,
+    holder: QuotaHolder,
+) -> Result<UsageRow, Stop> {
+    let quota = quota_use(row.quota, row.usage, row.leased_bytes);
+    if !delta.is_unlimited && quota.is_exceeded_by(delta.growth()) {
+        let excess = quota.excess(holder, bucket.domain, delta.growth());
+        return Err(exceeded(context, excess));
     }
     let usage = Some(delta.applied_to(row.usage.unwrap_or_default()));
     Ok(UsageRow { usage, ..row })
@@ -145,7 +158,12 @@ impl UsageBefore {
     }
 
     /// Refuses the command if what it has added since exceeds a quota.
-    pub(super) fn check_quotas(self, txn: &Transaction<'_>, bucket: &Bucket) -> Result<(), Stop> {
+    pub(super) fn check_quotas(
+        self,
+        txn: &Transaction<'_>,
+        context: &Context,
+        bucket: &Bucket,
+    ) -> Result<(), Stop> {
         let before = self.bucket.usage.unwrap_or_default();
         let after = txn.get(&BucketUsageKey(bucket.id))?;
         let after = after.and_then(|row| row.usage).unwrap_or_default();
@@ -155,8 +173,8 @@ impl UsageBefore {
             versions: added(after.versions, before.versions),
             ..Delta::default()
         };
-        add(self.bucket, delta, QuotaHolder::Bucket)?;
-        add(self.account, delta, QuotaHolder::Account)?;
+        add(context, bucket, self.bucket, delta, QuotaHolder::Bucket)?;
+        add(context, bucket, self.account, delta, QuotaHolder::Account)?;
         Ok(())
     }
 }
@@ -186,15 +204,17 @@ pub(super) fn follow_chunk(
 /// Refuses a command that has raised the leased bytes of an account from `before` to more than its quota allows.
 pub(super) fn check_leased(
     txn: &Transaction<'_>,
+    context: &Context,
     domain: u64,
     before: u64,
     allowance: u64,
 ) -> Result<(), Stop> {
     let row = of_account(txn, domain)?;
     let growth = Amount::of_bytes(row.leased_bytes.saturating_sub(before));
-    let quota = quota_use(row.quota, row.usage, before).with_allowance(allowance);
-    if quota.is_exceeded_by(growth) {
-        return Err(exceeded(QuotaHolder::Account));
+    let quota = quota_use(row.quota, row.usage, before);
+    if quota.with_allowance(allowance).is_exceeded_by(growth) {
+        let excess = quota.excess(QuotaHolder::Account, domain, growth);
+        return Err(exceeded(context, excess));
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use cairn_objects::range::{ByteRange, Span};
 use cairn_objects::{Code, S3Error};
 
 use super::{ChunkError, EMPTY};
-use crate::Service;
+use crate::{BucketAccess, Service};
 
 /// What a client wants of a chunk. The ETag of a chunk is its hash.
 #[derive(Clone, Debug, Default)]
@@ -48,12 +48,15 @@ impl Service {
     pub async fn get_chunk(
         &self,
         user: &User,
+        counted_for: Option<&BucketAccess>,
         hash: Sha256,
         read: &ReadChunk,
     ) -> Result<(ChunkInfo, Option<ReadBody>), ChunkError> {
         let (info, body) = self.open_chunk(user, hash, read).await?;
         let length = body.as_ref().map_or(0, ReadBody::left);
-        self.traffic.sent.add_chunk("CasGetChunk", length);
+        self.traffic
+            .sent
+            .add_chunk("CasGetChunk", user, counted_for, length);
         Ok((info, body))
     }
 

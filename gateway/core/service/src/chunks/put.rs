@@ -97,12 +97,15 @@ impl Service {
             renew_lease(&session, terms, hash, length).await?;
             StoredChunk::of(row.coding, &row.missing)
         } else {
-            terms.allowance = self.check_new_chunk(&user.id, length, target).await?;
+            terms.allowance = self.check_new_chunk(user, length, target).await?;
             let mut stored = self.write_chunk(&session, terms, body).await?;
             stored.is_new |= is_confined;
             stored
         };
-        self.traffic.received.add_chunk("CasPutChunk", length);
+        let bucket = target.map(|target| &target.access);
+        self.traffic
+            .received
+            .add_chunk("CasPutChunk", user, bucket, length);
         Ok(stored)
     }
 

@@ -457,10 +457,7 @@ fn parts_from_before_the_upgrade_count_and_can_be_completed() {
     let mut state = state.raised();
     assert_eq!(open_uploads(&state, 1), Some((2, 180)));
     let refused = part(&mut state, &second, 2, 3, 1);
-    assert!(
-        refused.detail.contains("unfinished multipart uploads"),
-        "{refused:?}"
-    );
+    assert_eq!(refused.detail, "bucket part-bytes 1 100 180 1");
     state.done_in(first.session, complete(&first, 1, &[(1, 90, "part 1")]));
     state.done(abortion(&second));
     assert_eq!(open_uploads(&state, 1), Some((0, 0)));

@@ -92,6 +92,13 @@ fn an_account_has_the_sum_of_its_buckets() {
 }
 
 #[test]
+fn a_refusal_has_no_numbers_while_an_older_gateway_would_show_them_to_everyone() {
+    let mut state = State::with_versioning_at(27, Versioning::None);
+    state.done(quota(1, "", bytes(3)));
+    assert_eq!(state.run(put_inline("b", b"1234")).detail, "bucket");
+}
+
+#[test]
 fn a_quota_is_checked_in_the_entry_that_would_exceed_it() {
     let mut state = State::with_versioning(Versioning::None);
     state.done(quota(1, "", bytes(8)));
@@ -99,7 +106,7 @@ fn a_quota_is_checked_in_the_entry_that_would_exceed_it() {
     let refused = state.run(put_inline("b", b"1234"));
     assert_eq!(
         (refused.refusal(), refused.detail.as_str()),
-        (Refusal::QuotaExceeded, "bucket")
+        (Refusal::QuotaExceeded, "bucket bytes 1 8 5 4")
     );
     audit::check(&state);
     state.done(put_inline("a", b"12345678"));
@@ -118,7 +125,7 @@ fn a_quota_is_checked_in_the_entry_that_would_exceed_it() {
     let refused = state.run(put_inline("b", b""));
     assert_eq!(
         (refused.refusal(), refused.detail.as_str()),
-        (Refusal::QuotaExceeded, "account")
+        (Refusal::QuotaExceeded, "account versions 1 1 1 1")
     );
     assert_eq!(of_alice(&state).quota, Some(one));
     assert_eq!(of_bucket(&state, 1).quota, None);
