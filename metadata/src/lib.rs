@@ -32,5 +32,5 @@ pub use cairn_journal as journal;
 pub use cairn_mirror as mirror;
 pub use cairn_snapshot as snapshot;
 pub use planner::Planner;
-pub use secrets::{KeyError, recorded_check};
+pub use secrets::{KeyError, has_proven_key_copy, recorded_check};
 pub use service::{Machine, Metadata};

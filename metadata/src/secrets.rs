@@ -6,6 +6,8 @@ use bytes::Bytes;
 use cairn_maintenance::replica::Replica as _;
 use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
 use cairn_rpc::MetadataError;
+use cairn_state::keyspace::KeyKind as _;
+use cairn_state::keyspace::cluster::SettingsKey;
 use cairn_state::keyspace::master_key::MasterKeyRow;
 use cairn_state::query;
 use cairn_wire::commands::{self, AccountCommand};
@@ -48,6 +50,14 @@ fn has_secret_in_clear_text(command: &Command) -> bool {
 pub fn recorded_check(host: &RaftHost) -> Option<Bytes> {
     let row = query::master_key_row(host.stale_view().as_ref());
     row.ok().flatten().map(|row| row.check)
+}
+
+/// Whether the active master key has a proven copy, as far as a member has applied the log.
+#[must_use]
+pub fn has_proven_key_copy(host: &RaftHost) -> bool {
+    let row = host.stale_view().get(&SettingsKey.encode()).ok().flatten();
+    let safeguards = row.and_then(|row| SettingsKey::decode_row(&row).ok()?.safeguards);
+    safeguards.is_some_and(|recorded| Some(recorded.copied_master_key) == recorded_check(host))
 }
 
 impl Metadata {

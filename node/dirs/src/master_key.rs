@@ -8,6 +8,8 @@
 //!       master-key-check    the check value of the cluster's key, for `cairn doctor` and `cairn restore`
 //! ```
 
+mod leftovers;
+
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -19,6 +21,8 @@ use cairn_metadata::KeyError;
 use cairn_metadata::keys::{HeldKey, KeyStore, Keys};
 use cairn_world::Entropy;
 use rustix::process::{getegid, geteuid, getgroups};
+
+pub use leftovers::SuppliedKey;
 
 /// The environment variable with the key.
 const VARIABLE: &str = "CAIRN_MASTER_KEY";
