@@ -36,6 +36,10 @@ pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
 }
 
 async fn open(args: &ReadBackupsArgs) -> Result<Archive, Fatal> {
+    open_with(&args.target, supplied_key(args)?).await
+}
+
+fn supplied_key(args: &ReadBackupsArgs) -> Result<MasterKey, Fatal> {
     let key = match (
         master_key::given(args.master_key_file.as_deref())?,
         &args.dir,
@@ -44,7 +48,7 @@ async fn open(args: &ReadBackupsArgs) -> Result<Archive, Fatal> {
         (given, _) => given,
     };
     let why = "backups are encrypted with the master key of their store. Name the key with --master-key-file, or a data directory that has the file master-key with --dir";
-    open_with(&args.target, key.ok_or_else(|| Fatal::new("backup", why))?).await
+    key.ok_or_else(|| Fatal::new("backup", why))
 }
 
 async fn open_with(target: &OpenTargetArgs, key: MasterKey) -> Result<Archive, Fatal> {

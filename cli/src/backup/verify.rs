@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use cairn_archive::{BackupInfo, Target, Verified};
+use cairn_archive::{BackupInfo, ErrorKind, Target, Verified};
 use cairn_objects::Timestamp;
 use cairn_placement::amounts::size;
 use cairn_transfer::TransferOutput as _;
@@ -21,11 +21,18 @@ use crate::cp::TerminalOutput;
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(args: &VerifyBackupArgs) -> Result<(), Fatal> {
-    let archive = super::open(&args.source).await?;
+    let key = super::supplied_key(&args.source)?;
+    let archive = super::open_with(&args.source.target, key.clone()).await?;
     let backup = archive
         .backup(args.backup.as_deref())
         .await
         .map_err(fatal)?;
+    // Damaged rows are left to the verification, which records them and names the remedy.
+    if let Err(error) = backup.keys_of_store(&key).await
+        && error.kind() != ErrorKind::Damaged
+    {
+        return Err(fatal(error));
+    }
     let (info, output) = (backup.info(), TerminalOutput::of_changes(&args.output));
     let (clock, next_status) = (RealClock::new(), Mutex::new(Duration::ZERO));
     let total = size(info.counts.chunk_bytes);

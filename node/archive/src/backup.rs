@@ -4,7 +4,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
+use cairn_keys::MasterKey;
+use cairn_keyspace::KeyKind as _;
 use cairn_keyspace::chunk::ChunkRow;
+use cairn_keyspace::master_key::MasterKeyKey;
 use cairn_model::ChunkId;
 
 use crate::context::{Context, Copies};
@@ -73,6 +76,41 @@ impl Backup {
     #[must_use]
     pub fn rows(&self) -> RowStream {
         RowStream::new(&self.context, &self.manifest.lists, Copies::AsNeeded)
+    }
+
+    /// Returns the `supplied` keys as the restored store would use them, or `None` if that store has no master key yet. The
+    /// newest key alone opens every backup in a target, but a store starts only with the key that was active at its backup.
+    ///
+    /// # Errors
+    /// [`ErrorKind::WrongKey`] if that key is not supplied. The first rows cannot be read.
+    #[boxed]
+    pub async fn keys_of_store(
+        &self,
+        supplied: &MasterKey,
+    ) -> Result<Option<MasterKey>, ArchiveError> {
+        let failed =
+            |kind, why: &str| ArchiveError::new(kind, format!("backup {}", self.info().id), why);
+        let (mut stream, wanted) = (self.rows(), MasterKeyKey.encode());
+        while let Some(page) = stream.next().await? {
+            let Some((key, value)) = page.iter().find(|(key, _)| key[..] >= wanted[..]) else {
+                continue;
+            };
+            if key[..] != wanted[..] {
+                break;
+            }
+            let row = MasterKeyKey::decode_row(value).map_err(|_| {
+                failed(
+                    ErrorKind::Invalid,
+                    "its record of the master key cannot be decoded",
+                )
+            })?;
+            let why = "it cannot be restored with the supplied keys, because it needs an earlier master key. Nothing was changed. Supply a key file with all its lines";
+            let keys = supplied.activate(&row.check);
+            return keys
+                .map(Some)
+                .ok_or_else(|| failed(ErrorKind::WrongKey, why));
+        }
+        Ok(None)
     }
 
     /// Each live chunk once. The order is that of the keys only from window to window, and only if the index is intact.

@@ -69,7 +69,7 @@ fn fate(prefix: u8) -> Option<Fate> {
     })
 }
 
-pub(super) fn unreadable(error: impl std::fmt::Display) -> Fatal {
+fn unreadable(error: impl std::fmt::Display) -> Fatal {
     Fatal::new("the metadata in the backup", error)
 }
 

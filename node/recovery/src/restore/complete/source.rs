@@ -4,7 +4,6 @@ use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::time::Duration;
 
-use bytes::Bytes;
 use cairn_archive::{
     Archive, ArchiveError, Backup, BackupId, Condition, Connection, ErrorKind, ListedBackup, Loss,
     Row,
@@ -14,7 +13,6 @@ use cairn_objects::Timestamp;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::chunk::{ChunkKey, ChunkState};
 use cairn_state::keyspace::cluster::ClusterRow;
-use cairn_state::keyspace::master_key::MasterKeyKey;
 use cairn_world::Clock;
 
 use super::{LOSSES_TOLD, RestoreOutput, rows};
@@ -108,35 +106,16 @@ impl<'a> Source<'a> {
         rows::former_cluster(&key, &value)
     }
 
-    /// Refuses keys with which the restored store could not start. The newest key alone opens every backup in a target, but
-    /// a store starts only with the key that was active at its backup.
+    /// Refuses keys with which the restored store could not start.
     pub(crate) async fn check_master_key(&self) -> Result<(), Fatal> {
-        let Some(check) = self.key_check().await? else {
-            return Ok(());
-        };
-        let Some(keys) = self.connection.master_key.activate(&check) else {
-            let why = "it needs an earlier master key, which is not among the supplied keys. Nothing was changed. Supply a key file with all its lines";
-            return Err(Fatal::new(format!("backup {}", self.backup.info().id), why));
-        };
-        if keys.rotated().is_some() {
+        let supplied = &self.connection.master_key;
+        let keys = self.wait(self.backup.keys_of_store(supplied)).await?;
+        if keys.is_some_and(|keys| keys.rotated().is_some()) {
             self.output.note(
                 "This backup makes an earlier master key active again. If that key has leaked, run `cairn admin rotate-master-key` once the store has started.",
             );
         }
         Ok(())
-    }
-
-    /// Reads the check value of the master key, which is in one of the first rows.
-    async fn key_check(&self) -> Result<Option<Bytes>, Fatal> {
-        let (mut stream, wanted) = (self.backup.rows(), MasterKeyKey.encode());
-        while let Some(page) = self.wait(stream.next()).await? {
-            if let Some((key, value)) = page.iter().find(|(key, _)| key[..] >= wanted[..]) {
-                let row = (key[..] == wanted[..]).then(|| MasterKeyKey::decode_row(value));
-                let row = row.transpose().map_err(rows::unreadable)?;
-                return Ok(row.map(|row| row.check));
-            }
-        }
-        Ok(None)
     }
 
     /// Refuses a clock that is behind the backup.
