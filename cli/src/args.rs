@@ -62,9 +62,9 @@ pub(crate) use accounts::{
     KmsKeysCommand, PolicyCommand, RoleCommand,
 };
 pub(crate) use admin::{
-    AFTER_ROTATION, AdminArgs, AdminCommand, BucketCommand, ChangeLogCommand, ClockCommand,
-    CorsCommand, DiskCommand, LimitCommand, LiveTraceArgs, NewUserArgs, NodeCommand,
-    RestoreBucketArgs, StorageClassCommand, UserCommand,
+    AFTER_ROTATION, AFTER_ROTATION_AT_SITE, AdminArgs, AdminCommand, BucketCommand,
+    ChangeLogCommand, ClockCommand, CorsCommand, DiskCommand, LimitCommand, LiveTraceArgs,
+    NewUserArgs, NodeCommand, RestoreBucketArgs, StorageClassCommand, UserCommand,
 };
 pub(crate) use backup::{
     BackupCommand, BucketArgs, ListBackupsArgs, OpenTargetArgs, ReadBackupsArgs, VerifyBackupArgs,

@@ -1,6 +1,7 @@
 //! Answers queries for the master key. Before a rotation, the leader makes sure that every voter has the new key.
 
 use cairn_keys::{MASTER_KEYS_MAX, MasterKey};
+use cairn_maintenance::replica::Replica as _;
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::master_key::MasterKeyRow;
 use cairn_wire::metadata::{MasterKeyAnswer, MasterKeyRead};
@@ -100,7 +101,7 @@ impl Metadata {
             return Err(Obstacle::TooMany);
         }
         if generates {
-            self.share_new_key(leader, &others).await?;
+            self.share_new_key(leader, &own, &others).await?;
             own = self.keys_of(leader, row).await?;
             others = self.keys_of_others(&own, row).await?;
         }
@@ -155,15 +156,20 @@ impl Metadata {
         Ok(found)
     }
 
-    /// Generates a key even if another key waits, because that key may have leaked together with the active key.
+    /// Gives every voter a generated key. `own` is the ring of the leader.
     async fn share_new_key(
         &self,
         leader: &Member,
+        own: &HeldKey,
         others: &[(Member, HeldKey)],
     ) -> Result<(), Obstacle> {
         let (host, keys) = (self.host(), self.keys().cloned());
         let keys = keys.ok_or_else(|| unconfirmed(leader, "it keeps no master key"))?;
-        let held = host.blocking(move || keys.add_generated()).await;
+        let waiting = own.key.rotated().map(|key| key.check_value());
+        let now = self.clock().monotonic();
+        let held = host
+            .blocking(move || keys.add_generated(waiting, now))
+            .await;
         let held = held.map_err(|why| unconfirmed(leader, why))?;
         for (voter, _) in others {
             let given = host

@@ -2,12 +2,16 @@
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_keys::{CheckValue, MasterKey};
 use cairn_state::keyspace::master_key::MasterKeyRow;
 use cairn_wire::metadata::MasterKeyPlace;
 use cairn_world::{Entropy, lock, read_lock, write_lock};
+
+/// How long a repeated preparation of a rotation keeps the key that it has generated.
+const PREPARED_KEY_VALID: Duration = Duration::from_secs(3_600);
 
 /// Keeps the master key for the next start of the process.
 pub trait KeyStore: std::fmt::Debug + Send + Sync + 'static {
@@ -111,6 +115,8 @@ pub struct Keys {
     changing: Mutex<u64>,
     /// The check value that was last passed to the store.
     noted: Mutex<Option<CheckValue>>,
+    /// The last key that this process has generated for a rotation, with the monotonic time.
+    prepared: Mutex<Option<(CheckValue, Duration)>>,
     store: Box<dyn KeyStore>,
     entropy: Arc<dyn Entropy>,
 }
@@ -125,6 +131,7 @@ impl Keys {
             location: KeyLocation::default(),
             changing: Mutex::default(),
             noted: Mutex::default(),
+            prepared: Mutex::default(),
             store,
             entropy,
         }
@@ -247,13 +254,27 @@ impl Keys {
         Ok(held)
     }
 
-    /// Generates a key that waits for a rotation, and stores it behind the other keys. May block.
-    pub(crate) fn add_generated(&self) -> io::Result<HeldKey> {
+    /// Generates a key that waits for a rotation, and stores it behind the other keys. A repetition keeps the `waiting`
+    /// key only if this process has just generated it, because an older key may have leaked together with the active key. May
+    /// block.
+    pub(crate) fn add_generated(
+        &self,
+        waiting: Option<CheckValue>,
+        now: Duration,
+    ) -> io::Result<HeldKey> {
         let _one = self.changing();
         let held = self.held().filter(|held| !held.is_given);
         let mut held = held.ok_or_else(|| io::Error::other("this node stores no master key"))?;
-        held.key = held.key.with(&MasterKey::generate(self.entropy()));
+        let mut prepared = lock(&self.prepared);
+        if prepared
+            .is_some_and(|(check, at)| waiting == Some(check) && now < at + PREPARED_KEY_VALID)
+        {
+            return Ok(held);
+        }
+        let new = MasterKey::generate(self.entropy());
+        held.key = held.key.with(&new);
         self.store.store(&held.key)?;
+        *prepared = Some((new.check_value(), now));
         self.hold(held.clone());
         Ok(held)
     }
@@ -337,7 +358,7 @@ mod tests {
     #[test]
     fn a_prepared_key_is_kept_when_the_next_leader_lacks_it() {
         let (keys, stored) = keys(Some(held(1, false)));
-        let prepared = keys.add_generated().unwrap();
+        let prepared = keys.add_generated(None, Duration::ZERO).unwrap();
         take(&keys, held(1, false), 1).unwrap();
         assert_eq!(keys.held(), Some(prepared.clone()));
         let mut other = held(1, false);
@@ -345,6 +366,17 @@ mod tests {
         take(&keys, other.clone(), 2).unwrap();
         let united = prepared.key.with(&other.key);
         assert_eq!(*stored.0.lock().unwrap(), [prepared.key, united]);
+    }
+
+    #[test]
+    fn a_repeated_preparation_keeps_only_a_key_that_was_just_generated() {
+        let (keys, _) = keys(Some(held(1, false)));
+        let first = keys.add_generated(None, Duration::ZERO).unwrap();
+        let waiting = first.key.rotated().map(|key| key.check_value());
+        let soon = Duration::from_secs(60);
+        assert_eq!(keys.add_generated(waiting, soon).unwrap(), first);
+        let later = keys.add_generated(waiting, PREPARED_KEY_VALID).unwrap();
+        assert_eq!(later.key.key_count(), 3);
     }
 
     #[test]

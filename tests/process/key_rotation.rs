@@ -195,6 +195,7 @@ fn a_generated_key_is_rotated_after_the_proof_of_its_copy() {
 
     assert!(must_fail(&mut rotate(&server)).contains("--prepare"));
     must_run(rotate(&server).arg("--prepare"));
+    must_run(rotate(&server).arg("--prepare"));
     assert!(must_fail(&mut rotate(&server)).contains("--key-copy COPY"));
     let refused = must_fail(with_key_copy(&mut rotate(&server), &stale));
     assert!(
@@ -230,7 +231,9 @@ fn a_generated_key_is_rotated_after_the_proof_of_its_copy() {
     assert!(must_run(rotate(&server).arg("--help")).contains("cairn root-keys"));
     eventually("the rotation is audited", HANG_LIMIT, || {
         let text = std::fs::read_to_string(&log).unwrap_or_default();
-        text.contains("RotateMasterKey").then_some(()).ok_or(text)
+        let is_logged =
+            |line: &str| line.contains("RotateMasterKey") && line.contains("revoked-tokens");
+        text.lines().any(is_logged).then_some(()).ok_or(text)
     });
     server.kill_nine();
 
@@ -260,9 +263,7 @@ fn a_supplied_key_is_rotated_without_a_restart() {
     assert!(must_fail(&mut rotate(&server)).contains("has no new key"));
     supply(&site, &[1, 2]);
     assert!(must_fail(&mut rotate(&server)).contains("--key-copy COPY"));
-    assert!(
-        must_fail(&mut rotate_with_copy(&server, &[2])).contains("lacks an earlier master key")
-    );
+    assert!(must_fail(&mut rotate_with_copy(&server, &[1])).contains("not contain the new key"));
     must_run(&mut rotate_with_copy(&server, &[1, 2]));
     write(&server, "after");
     check(&server, &["before", "after"]);
@@ -276,7 +277,7 @@ fn a_supplied_key_is_rotated_without_a_restart() {
     let server = site.start();
     check(&server, &["before", "after"]);
     supply(&site, &[2, 3]);
-    assert!(must_run(&mut rotate_with_copy(&server, &[1, 2, 3])).contains("key 3 is active"));
+    assert!(must_run(&mut rotate_with_copy(&server, &[3])).contains("key 3 is active"));
     server.stop();
     let to = site.home().join("export");
     let mut export = offline(&["export", "--master-key-file"]);
@@ -290,6 +291,40 @@ fn a_supplied_key_is_rotated_without_a_restart() {
     for era in ["before", "after"] {
         assert!(std::fs::read(to.join(format!("data/{era}-kms"))).unwrap() == content(era));
     }
+}
+
+#[test]
+fn the_generated_key_is_erased_once_all_its_lines_are_supplied_from_elsewhere() {
+    let mut site = Site::new(2);
+    let server = site.start();
+    begin(&server);
+    let first = generated_keys(&site);
+    must_run(rotate(&server).arg("--prepare"));
+    server.stop();
+    let (all, plain) = (generated_keys(&site), site.arguments.clone());
+    let copies = |site: &Site| {
+        let dirs = site.directories.iter();
+        dirs.filter(|dir| dir.join("master-key").exists()).count()
+    };
+    let (link, file) = (site.home().join("link"), key_file(&site));
+    std::os::unix::fs::symlink(site.directories[0].join("master-key"), &link).unwrap();
+    for (named, keys, left) in [(&link, &all, 2), (&file, &first, 2), (&file, &all, 0)] {
+        std::fs::write(&file, keys).unwrap();
+        site.arguments.clone_from(&plain);
+        site.add_arguments(&["--master-key-file", named.to_str().unwrap()]);
+        let server = site.start();
+        check(&server, &["before"]);
+        assert_eq!(copies(&site), left);
+        eventually("the status is current", HANG_LIMIT, || {
+            let status = format!("{:?}", server.admin(&["cluster"]).output().unwrap());
+            let warns = status.contains("has a key that is not supplied");
+            (warns == (*keys == first)).then_some(()).ok_or(status)
+        });
+        server.stop();
+    }
+    site.arguments = plain;
+    site.refuses("the master key of this store is missing");
+    assert_eq!(copies(&site), 0);
 }
 
 #[test]
@@ -330,8 +365,7 @@ fn the_key_file_restores_every_backup_and_the_old_key_reads_no_new_backup() {
     let partial = site.home().join("partial");
     std::fs::write(&partial, &newest).unwrap();
     let mut create = backup(&server, "create");
-    let refused = must_fail(create.arg(&saved.target).arg("--key-copy").arg(&partial));
-    assert!(refused.contains("lacks an earlier master key"), "{refused}");
+    must_run(create.arg(&saved.target).arg("--key-copy").arg(&partial));
     server.stop();
 
     let verify = || {
@@ -341,6 +375,9 @@ fn the_key_file_restores_every_backup_and_the_old_key_reads_no_new_backup() {
     };
     assert!(must_fail(&mut verify()).contains("another master key"));
     std::fs::write(&saved.key, newest).unwrap();
+    must_run(&mut verify());
+    let refused = must_fail(verify().args(["--backup", "1"]));
+    assert!(refused.contains("needs an earlier master key"), "{refused}");
     let empty = saved.new_site(1);
     let refused = must_fail(saved.restore(&empty).args(["--backup", "1"]));
     assert!(refused.contains("needs an earlier master key"), "{refused}");
@@ -528,43 +565,105 @@ fn every_voter_of_a_cluster_needs_the_same_supplied_key_first() {
     }
 }
 
-#[test]
-fn a_site_leaves_for_a_rotation_and_returns_with_a_new_key() {
-    let sites = [(); 2].map(|()| {
+fn two_sites() -> [Site; 2] {
+    [(); 2].map(|()| {
         let mut site = Site::new(1);
         site.add_arguments(&["--sites"]);
+        site.listen = Some(format!("127.0.0.1:{}", free_port()));
         site
+    })
+}
+
+/// `west` gets no address, so only `west` can open connections.
+fn join(east: &Server<'_>, west: &Server<'_>) {
+    let token = must_run(&mut east.site(&["token", "--name", "east", "--address", &east.endpoint]));
+    must_run(&mut west.site(&["join", token.trim(), "--name", "west", "--allow-access"]));
+}
+
+fn wait_for(server: &Server<'_>, call: &Call, status: u16) {
+    eventually("the change arrives", HANG_LIMIT, || {
+        let response = send_when_available(&server.client, call);
+        (response.status == status)
+            .then_some(())
+            .ok_or(response.text())
     });
+}
+
+/// Writes at one site, and reads at the other site.
+fn send(from: &Server<'_>, to: &Server<'_>, era: &str) {
+    write(from, era);
+    must_put(&from.client, &format!("data/{era}-end"), b"1");
+    wait_for(to, &Call::new("GET", &format!("data/{era}-end")), 200);
+    check(to, &[era]);
+}
+
+#[test]
+fn sites_rotate_in_place_and_keep_exchanging_encrypted_objects() {
+    let sites = two_sites();
     let [east, west] = sites.each_ref().map(Site::start);
-    let join = || {
-        let token =
-            must_run(&mut east.site(&["token", "--name", "east", "--address", &east.endpoint]));
-        must_run(&mut west.site(&["join", token.trim(), "--name", "west", "--allow-access"]));
-    };
-    let wait_for = |server: &Server<'_>, path: &str| {
-        eventually("the object arrives", HANG_LIMIT, || {
-            let response = send_when_available(&server.client, &Call::new("GET", path));
-            (response.status == 200)
-                .then_some(())
-                .ok_or(response.text())
-        });
-    };
+    join(&east, &west);
+    begin(&east);
+    send(&east, &west, "joined");
+    let session = in_session(&west);
+    wait_for(&east, &session, 200);
+    let said = rotate_generated(&east, &sites[0]);
+    assert!(said.contains("new site key"), "{said}");
+    // The old disk of `east` has the key with which `west` issued this token.
+    wait_for(&west, &session, 400);
+    assert_ended(&east, &session);
+    send(&east, &west, "east");
+    wait_for(&east, &in_session(&west), 200);
+
+    let old = MasterKey::parse(&generated_keys(&sites[1])).unwrap();
+    rotate_generated(&west, &sites[1]);
+    must_run(&mut east.admin(&["kms-key", "rotate", "aws/s3"]));
+    send(&east, &west, "later");
+    send(&west, &east, "west");
+    assert_eq!(versions_of(&west, "aws/s3"), 4);
+    west.kill_nine();
+    let new = MasterKey::parse(&generated_keys(&sites[1]))
+        .unwrap()
+        .active();
+    let opens = |key| opens_version(&sites[1].directories[0], key, 4);
+    assert!(opens(&new) && !opens(&old));
+}
+
+#[test]
+fn an_offline_site_catches_up_with_a_rotation_after_a_kill() {
+    let sites = two_sites();
+    let [east, west] = sites.each_ref().map(Site::start);
+    join(&east, &west);
+    begin(&east);
+    send(&east, &west, "joined");
+    send(&west, &east, "answered");
+    west.kill_nine();
+    must_run(rotate(&east).arg("--prepare"));
+    let refused = must_fail(with_key_copy(&mut rotate(&east), &sites[0].directories[0]));
+    assert!(
+        refused.contains("may still accept the old key: west"),
+        "{refused}"
+    );
+    east.kill_nine();
+    let [east, west] = sites.each_ref().map(Site::start);
+    send(&east, &west, "east");
+    send(&west, &east, "west");
+}
+
+#[test]
+fn a_former_site_returns_with_a_new_key() {
+    let sites = two_sites();
+    let [east, west] = sites.each_ref().map(Site::start);
     // The gateway has derived its key before the store becomes a site.
     rotate_generated(&east, &sites[0]);
-    join();
+    join(&east, &west);
     begin(&east);
-    wait_for(&west, "data/before-shared");
-    let refused = must_fail(rotate(&west).arg("--prepare"));
-    assert!(refused.contains("cairn site leave"), "{refused}");
-    assert_eq!(generated_keys(&sites[1]).lines().count(), 1);
-
+    wait_for(&west, &Call::new("GET", "data/before-shared"), 200);
     until_confirmed(|| west.site(&["leave"]));
     rotate_generated(&west, &sites[1]);
     write(&west, "after");
-    join();
-    wait_for(&east, "data/after-shared");
-    must_put(&east.client, "data/last", b"1");
-    wait_for(&west, "data/last");
+    join(&east, &west);
+    wait_for(&east, &Call::new("GET", "data/after-shared"), 200);
+    send(&east, &west, "last");
     check(&east, &["before", "after"]);
     check(&west, &["before", "after"]);
 }

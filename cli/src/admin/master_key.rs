@@ -6,7 +6,7 @@ use cairn_api::kms_keys::{MasterKeyChange, MasterKeyRotation, RotationStep};
 use cairn_api::routes;
 
 use super::Client;
-use crate::args::{AFTER_ROTATION, ConnectArgs};
+use crate::args::{AFTER_ROTATION, AFTER_ROTATION_AT_SITE, ConnectArgs};
 use crate::key_copy;
 use crate::{Fatal, console};
 
@@ -48,6 +48,16 @@ pub(super) fn rotate(
             rotated.active_key, rotated.renewed_kms_keys
         ));
         AFTER_ROTATION.lines().for_each(console::line);
+        if rotated.unconfirmed_sites.is_some() {
+            AFTER_ROTATION_AT_SITE.lines().for_each(console::line);
+        }
     });
-    Ok(())
+    let unconfirmed = rotated.unconfirmed_sites.unwrap_or_default();
+    if unconfirmed.is_empty() {
+        return Ok(());
+    }
+    Err(Fatal::from_text(format!(
+        "the master key was rotated, but these sites have not confirmed the new key of this site, and may still accept the old key: {}. Do not repeat the rotation. Each site confirms once it is connected, and `cairn site status` then shows no pending changes for it. If a connected site does not confirm, remove this site there, and join again",
+        console::printable(&unconfirmed.join(", "))
+    )))
 }

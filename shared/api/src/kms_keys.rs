@@ -109,8 +109,8 @@ pub struct KmsKeys {
 pub struct MasterKeyChange {
     /// What happens.
     pub step: RotationStep,
-    /// Only for `rotate`: the proofs of a copy, as for backups, for the new key and all earlier keys, joined without a separator.
-    /// They are required if the key is on a data disk, or the store has a backup target.
+    /// Only for `rotate`: the proof of a copy of the new key, as for backups.
+    /// It is required if the key is on a data disk, or the store has a backup target.
     #[serde(default)]
     pub key_proof: Option<String>,
 }
@@ -136,4 +136,8 @@ pub struct MasterKeyRotation {
     pub needs_copy: bool,
     /// The number of KMS keys that got a new version.
     pub renewed_kms_keys: usize,
+    /// The other sites that have not confirmed the new key of this site, and may still accept the old key. It is absent if the
+    /// store is no site, and after `prepare`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconfirmed_sites: Option<Vec<String>>,
 }

@@ -86,6 +86,7 @@ struct Control {
     is_down: bool,
     is_keyless: bool,
     key_place: Option<wire::MasterKeyPlace>,
+    rotated_key: Option<MasterKey>,
     entries: u64,
     log: Vec<Command>,
     answered: u64,
@@ -223,6 +224,22 @@ impl FakeMetadata {
         self.control().key_place = Some(place);
     }
 
+    /// Makes a new master key active, which consists of this byte.
+    ///
+    /// # Panics
+    /// Panics if the cluster has had this key.
+    pub fn rotate_master_key(&self, byte: u8) {
+        let ring = &mut self.control().rotated_key;
+        let new = MasterKey::from_bytes(&[byte; 32]).unwrap();
+        *ring = Some(
+            ring.take()
+                .unwrap_or_else(master_key)
+                .with(&new)
+                .rotated()
+                .unwrap(),
+        );
+    }
+
     /// Returns the applied commands of gateways, in order.
     #[must_use]
     pub fn log(&self) -> Vec<Command> {
@@ -334,12 +351,18 @@ impl FakeMetadata {
             });
         }
         if matches!(asked, Asked::GetMasterKey(_)) {
-            let key = Bytes::copy_from_slice(master_key().as_bytes());
+            let ring = self
+                .control()
+                .rotated_key
+                .clone()
+                .unwrap_or_else(master_key);
+            let key = Bytes::copy_from_slice(ring.as_bytes());
             let place = self.control().key_place;
             let place = place.unwrap_or(wire::MasterKeyPlace::Elsewhere).into();
             let file = "/data/master-key".to_owned();
             return Kind::MasterKey(wire::MasterKeyAnswer {
                 key,
+                ring: ring.ring_bytes().into(),
                 place,
                 file,
                 ..Default::default()

@@ -45,7 +45,7 @@ pub use cairn_keys::DataKey;
 pub use cairn_objects::encryption::EncryptionContext;
 
 pub use administration::{KeyChange, KeyError};
-pub use master_rotation::{CopyGap, gap_in_copy};
+pub use master_rotation::proves_active_key;
 pub(crate) use store_default::StoreEncryption;
 pub(crate) use stored_object::{RecoveredKey, copied_etag};
 use wrapping::WrappingKey;

@@ -7,7 +7,7 @@ use cairn_api::backups::UncopiedKey;
 use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_objects::S3Error;
-use cairn_service::crypto::{CopyGap, gap_in_copy};
+use cairn_service::crypto::proves_active_key;
 use cairn_wire::metadata::answer::Answer;
 use cairn_wire::metadata::query::Query;
 use cairn_wire::metadata::{GetMasterKey, MasterKeyAnswer, MasterKeyPlace};
@@ -53,15 +53,11 @@ impl Backups {
             return Ok(KeyProof::Absent);
         };
         let key = self.service.identities.read_master_key().await?;
-        let why = match gap_in_copy(&key, proof) {
-            None => return Ok(KeyProof::Valid),
-            Some(CopyGap::ActiveKey) => {
-                "the copy does not contain the master key of this store, so it cannot restore a backup"
-            }
-            Some(CopyGap::EarlierKey) => {
-                "the copy lacks an earlier master key, so it cannot restore earlier backups. Copy the key file with all its lines"
-            }
-        };
+        if proves_active_key(&key, proof) {
+            return Ok(KeyProof::Valid);
+        }
+        let why =
+            "the copy does not contain the master key of this store, so it cannot restore a backup";
         Err(BackupError::Invalid(why.to_owned()))
     }
 

@@ -26,7 +26,7 @@ impl SiteMembers {
     /// Gives a new member its number, or returns why it cannot join. After a lost response it has one already.
     fn number_for(&self, row: &SharedMember, join: &Join) -> Result<u32, SiteError> {
         if let Some(head) = &join.returning {
-            self.check_return(row, head, &join.group)?;
+            self.check_return(row, head, join)?;
         }
         let is_new = !join.has_data && join.returning.is_none() && join.former_numbers.is_empty();
         let all = &self.answer.members;
@@ -48,7 +48,10 @@ impl SiteMembers {
         }
         // The store has left, and has then rotated its master key.
         let former = join.former_keys.iter().find_map(|key| self.with_key(key));
-        if let Some(known) = former.filter(|_| self.with_key(&row.public_key).is_none()) {
+        if let Some(known) = former
+            && join.returning.is_none()
+            && self.with_key(&row.public_key).is_none()
+        {
             self.check_former_member(row, known)?;
         }
         if all.iter().any(|other| other.token == row.token) {
@@ -135,9 +138,9 @@ impl SiteMembers {
         &self,
         row: &SharedMember,
         head: &SiteHead,
-        group: &Bytes,
+        join: &Join,
     ) -> Result<(), SiteError> {
-        if *group != self.group() {
+        if join.group != self.group() {
             return refuse(
                 "the joining cluster is a site already, and not one of these; run `cairn site leave` there first",
             );
@@ -148,7 +151,9 @@ impl SiteMembers {
                 self.own.name
             ));
         };
-        if !before.removed || before.public_key != row.public_key {
+        // The site may have rotated its master key since its removal.
+        let mut keys = join.former_keys.iter().chain([&row.public_key]);
+        if !before.removed || !keys.any(|key| *key == before.public_key) {
             return refuse(NOT_REMOVED);
         }
         let own = vector(&self.progress.vector);
@@ -303,7 +308,7 @@ impl Exchange {
         let row = self.admitted_row(caller, &join).await?;
         let joining = members::address_of(&row.public_key, &row.addresses);
         if !joining.addresses.is_empty()
-            && let Err(fault) = self.call(&joining, Call::Probe(Probe {})).await
+            && let Err(fault) = self.call(&joining, Call::Probe(Probe::default())).await
         {
             return Err(SiteError::OtherSite(format!(
                 "the joining site must answer at its addresses, but {fault}"

@@ -124,7 +124,7 @@ impl Exchange {
         }
     }
 
-    /// Like [`Exchange::key`], but notices a rotation of the master key, which can happen while the cluster is no site.
+    /// Like [`Exchange::key`], but notices a rotation of the master key.
     #[cairn_boxed::boxed]
     pub(crate) async fn current_key(&self) -> Result<Arc<NodeKey>, S3Error> {
         let check = self.service.identities.master_key().await?.check_value();
@@ -140,11 +140,11 @@ impl Exchange {
         Ok(key)
     }
 
-    /// Returns the public keys that the cluster had before rotations of its master key, the newest first.
+    /// Returns the public keys that the cluster had with its other master keys. After a restore, that can be a later key.
     #[cairn_boxed::boxed]
     pub(crate) async fn former_keys(&self) -> Result<Vec<Bytes>, S3Error> {
         let master = self.service.identities.master_key().await?;
-        if master.position() == 0 {
+        if master.key_count() == 1 {
             return Ok(Vec::new());
         }
         let cluster = self.service.cluster().read_cluster().await?.cluster;
@@ -153,7 +153,7 @@ impl Exchange {
             let key = key.map_err(|_| S3Error::new(Code::InternalError))?;
             Ok(Bytes::copy_from_slice(&key.public().0))
         };
-        master.predecessors().map(public).collect()
+        master.ring().skip(1).map(public).collect()
     }
 
     /// Returns the secret from which the key of the site and its tokens are made.

@@ -55,6 +55,8 @@ pub(crate) enum NetworkState {
 pub(crate) struct FakeNetwork {
     servers: Mutex<BTreeMap<[u8; 32], Arc<dyn SiteServer>>>,
     state: Mutex<NetworkState>,
+    /// The sites that a caller reaches without knowing their keys.
+    by_address: Mutex<BTreeMap<&'static str, Arc<dyn SiteServer>>>,
     /// The sites that state no level in their requests and welcomes, like 0.5.0 and older.
     pub(crate) released: Mutex<BTreeSet<PublicKey>>,
 }
@@ -83,6 +85,27 @@ impl SiteConnection for OneWay {
 
     fn is_open(&self) -> bool {
         false
+    }
+}
+
+/// A connection to whichever site has an address.
+struct ToAnyKey(SiteCaller, Arc<dyn SiteServer>);
+
+impl std::fmt::Debug for ToAnyKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ToAnyKey")
+    }
+}
+
+#[boxed]
+impl SiteConnection for ToAnyKey {
+    async fn call(&self, request: Bytes) -> Result<(FrameType, Bytes), Unreachable> {
+        let response = self.1.answer(self.0.clone(), request).await;
+        Ok((response.kind, response.payload))
+    }
+
+    fn is_open(&self) -> bool {
+        true
     }
 }
 
@@ -131,12 +154,20 @@ impl SiteNetwork for FakeNetwork {
 
     async fn dial(
         &self,
-        _: &NodeKey,
-        _: &str,
-        _: Option<PublicKey>,
+        own: &NodeKey,
+        address: &str,
+        key: Option<PublicKey>,
         _: Arc<dyn SiteServer>,
     ) -> Result<Box<dyn SiteConnection>, Unreachable> {
-        Ok(Box::new(OneWay))
+        let is_up = key.is_none() && matches!(*lock(&self.state), NetworkState::Up);
+        let caller = SiteCaller {
+            key: own.public(),
+            connection: Arc::new(OneWay),
+        };
+        Ok(match lock(&self.by_address).get(address) {
+            Some(server) if is_up => Box::new(ToAnyKey(caller, Arc::clone(server))),
+            _ => Box::new(OneWay),
+        })
     }
 
     async fn serve(&self, own: &NodeKey, server: Arc<dyn SiteServer>) -> Unreachable {
@@ -178,6 +209,9 @@ impl TwoSites {
         let network = Arc::new(FakeNetwork::default());
         let east = TestSite::start(1, &network);
         let west = TestSite::start(2, &network);
+        for (address, site) in [("east.example:1", &east), ("west.example:1", &west)] {
+            lock(&network.by_address).insert(address, site.exchange.server());
+        }
         pass(1).await;
         let site = NewSite {
             local: Vec::new(),

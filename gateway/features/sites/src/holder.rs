@@ -20,7 +20,8 @@ use crate::line_state::LineState;
 use crate::members::{SiteMembers, address_of};
 use crate::secrets::SiteKeys;
 use crate::{
-    Exchange, audit, conflicts, documents, holds, namesakes, owed, puller, queues, tuning,
+    Exchange, audit, conflicts, documents, holds, key_probes, namesakes, owed, puller, queues,
+    tuning,
 };
 
 /// The work of the gateway that pulls. It ends when this is dropped.
@@ -110,7 +111,15 @@ async fn step(
     };
     let bandwidth: StoredBandwidth = documents::read(service, documents::BANDWIDTH).await?;
     holder.all.pacer.limit(bandwidth.at(service.clock.wall()));
-    holder.follow(&members).await
+    holder.follow(&members).await?;
+    // A restored store has no key before its release, which is no failure of this task.
+    if let Err(error) = exchange.publish_key(&members).await {
+        tracing::debug!(
+            error = error.message(),
+            "the key of this site cannot be published now"
+        );
+    }
+    Ok(())
 }
 
 /// Returns whether this gateway has the connection of a peer that the holder lacks. That lasts if a load balancer sends all
@@ -136,6 +145,7 @@ async fn run_line(line: Arc<PeerLine>) {
         puller::pull(Arc::clone(&line)),
         queues::run(Arc::clone(&line)),
         owed::run(Arc::clone(&line)),
+        key_probes::run(Arc::clone(&line)),
         audit::run(line)
     );
 }
@@ -157,13 +167,15 @@ impl Holder {
         }
     }
 
-    /// Gives each peer a puller for its present addresses, and stores the state of the lines.
+    /// Gives each peer a puller for its present addresses and key, and stores the state of the lines.
     async fn follow(&mut self, members: &SiteMembers) -> Result<(), ExchangeFault> {
         while self.tasks.try_join_next().is_some() {}
         self.lines.retain(|member, RunningLine { line, puller }| {
-            let is_same = members
-                .peers()
-                .any(|peer| peer.member == *member && peer.addresses == line.peer.addresses);
+            let is_same = members.peers().any(|peer| {
+                peer.member == *member
+                    && peer.addresses == line.peer.addresses
+                    && peer.public_key == line.peer.public_key
+            });
             if !is_same {
                 puller.abort();
             }

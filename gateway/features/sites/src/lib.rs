@@ -15,8 +15,8 @@
 //!
 //! | Layer | Main modules |
 //! |---|---|
-//! | Loops | `running`, `holder`, `offers`, `metrics`, `queues`, `round`, `puller`, `owed`, `audit`, `conflicts` |
-//! | Requests | `sender`, `joining`, `admission`, `leaving`, `parting`, `membership`, `sharing`, `compare`, `report` |
+//! | Loops | `running`, `holder`, `offers`, `metrics`, `queues`, `round`, `puller`, `owed`, `audit`, `conflicts`, `key_probes` |
+//! | Requests | `sender`, `joining`, `admission`, `leaving`, `parting`, `membership`, `succession`, `sharing`, `compare`, `report` |
 //! | Steps | `healing`, `repair`, `round_transfer`, `transfer`, `contents`, `holds`, `returning`, `orders`, `faults` |
 //! | One site and its lines | `line`, `routes`, `standing`, `readiness`, `floor`, `exchange` |
 //! | State and formats | `standing_memory`, `peer_routes`, `line_state`, `documents`, `members`, `messages`, `batch`, `error` |
@@ -48,6 +48,7 @@ mod holds;
 mod invitation;
 mod join_check;
 mod joining;
+mod key_probes;
 mod lacks;
 mod leaving;
 mod line;
@@ -84,6 +85,7 @@ mod sender;
 mod sharing;
 mod standing;
 mod standing_memory;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod token;

@@ -197,13 +197,13 @@ impl PeerLine {
         let notes = batch.notes.take().ok_or(UNEXPECTED)?;
         self.store_notes(&notes).await;
         self.hear(&notes).await;
-        let mut state = lock(&self.state);
-        state.note_contact(&notes, batch.time_ms, sent_ms, now_ms);
-        state.is_removed = false;
-        drop(state);
-        let entropy = self.service().entropy.as_ref();
+        {
+            let mut state = lock(&self.state);
+            state.note_contact(&notes, batch.time_ms, sent_ms, now_ms);
+            state.is_removed = false;
+        }
         for delta in &mut batch.deltas {
-            self.all.keys.import(delta, entropy)?;
+            self.all.keys.import(self.service(), delta).await?;
         }
         Ok(batch.deltas)
     }

@@ -174,7 +174,7 @@ impl Exchange {
         }
         let secret = token::secret(&self.seed().await?, end_ms, &id);
         Ok(token::to_text(&Token {
-            public_key: own.public_key,
+            public_key: Bytes::copy_from_slice(&self.current_key().await?.public().0),
             addresses: own.addresses,
             secret,
         }))

@@ -36,9 +36,8 @@ pub(crate) async fn seal_shared_key(service: &Service, key: &[u8]) -> Result<Byt
     Ok(sealed.map_err(unreadable)?.into())
 }
 
-/// The master key of this site, and the key that all sites have.
+/// The key that all sites have. The master key is not kept with it, because a rotation replaces that key.
 pub(crate) struct SiteKeys {
-    master: MasterKey,
     pub(crate) shared: MasterKey,
 }
 
@@ -51,31 +50,29 @@ impl SiteKeys {
         let shared = MasterKey::from_bytes(shared.as_bytes())
             .ok_or(())
             .map_err(unreadable)?;
-        Ok(Self { master, shared })
+        Ok(Self { shared })
     }
 
     /// Prepares a delta of this site for another one.
-    pub(crate) fn export(
+    pub(crate) async fn export(
         &self,
+        service: &Service,
         delta: &mut SiteDelta,
-        entropy: &dyn Entropy,
     ) -> Result<(), ExchangeFault> {
-        delta
-            .rows
-            .iter_mut()
-            .try_for_each(|row| reseal(row, &self.master, &self.shared, entropy))
+        let master = service.identities.master_key().await?;
+        let mut rows = delta.rows.iter_mut();
+        rows.try_for_each(|row| reseal(row, &master, &self.shared, service.entropy.as_ref()))
     }
 
     /// Prepares a delta of another site for this one.
-    pub(crate) fn import(
+    pub(crate) async fn import(
         &self,
+        service: &Service,
         delta: &mut SiteDelta,
-        entropy: &dyn Entropy,
     ) -> Result<(), ExchangeFault> {
-        delta
-            .rows
-            .iter_mut()
-            .try_for_each(|row| reseal(row, &self.shared, &self.master, entropy))
+        let master = service.identities.master_key().await?;
+        let mut rows = delta.rows.iter_mut();
+        rows.try_for_each(|row| reseal(row, &self.shared, &master, service.entropy.as_ref()))
     }
 }
 

@@ -104,7 +104,7 @@ impl SiteServer for PeerServer {
             Some(Call::Offer(offer)) if exchange.routes.is_sponsor(caller.key, now) => {
                 return urgent(Outcome::Offer(exchange.accept_offer(caller, &offer).await));
             }
-            Some(Call::Probe(_)) => return last(Outcome::Probe(Probe {})),
+            Some(Call::Probe(probe)) => return self.answer_probe(probe).await,
             Some(Call::Join(join)) => {
                 return to_stranger(
                     exchange
@@ -171,6 +171,12 @@ impl SiteServer for PeerServer {
 }
 
 impl PeerServer {
+    /// A gateway answers even without its metadata, because a probe also tests an address.
+    async fn answer_probe(&self, probe: Probe) -> SiteResponse {
+        let answer = self.exchange.trade_keys(probe).await;
+        last(Outcome::Probe(answer.unwrap_or_default()))
+    }
+
     /// Passes a request of `member` on to another peer, and returns its response unchanged.
     async fn relay(&self, members: &SiteMembers, member: u32, relay: Relay) -> SiteResponse {
         let Some(peer) = members.peers().find(|peer| peer.member == relay.member) else {
@@ -303,7 +309,7 @@ impl PeerServer {
         let mut deltas = self.deltas(request).await?;
         let keys = SiteKeys::open(service, &members.answer.sealed_key).await?;
         for delta in &mut deltas {
-            keys.export(delta, service.entropy.as_ref())?;
+            keys.export(service, delta).await?;
             delta.head.get_or_insert_default().level = LEVEL_FLOOR;
         }
         let line = LineState::read(service, receiver).await?;

@@ -230,7 +230,7 @@ impl Exchange {
                     log_change(&before, &standing);
                     if standing.state != State::Alone {
                         self.is_site.notify_one();
-                        // Another gateway may have made the cluster a site after a rotation. The next round tries again.
+                        // Another gateway may have rotated the master key. The next round tries again.
                         drop(self.current_key().await);
                     }
                     before = standing;

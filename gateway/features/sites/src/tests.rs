@@ -2,6 +2,7 @@
 
 mod administrators;
 mod floor;
+mod new_keys;
 mod order;
 mod persons;
 mod rounds;

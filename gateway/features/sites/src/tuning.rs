@@ -61,6 +61,10 @@ pub(crate) const HOLDER_PATIENCE: Duration = Duration::from_secs(15);
 pub(crate) const TOKEN_MS: u64 = 3_600_000;
 /// How long a leaving site waits for the last changes, and then for an answer to its farewell.
 pub(crate) const LEAVE_PATIENCE: Duration = Duration::from_secs(12);
+/// How long a rotation of the master key waits for the peers to confirm the new key of the site.
+pub(crate) const CONFIRMATION_PATIENCE: Duration = Duration::from_secs(15);
+/// The earlier keys that sign a new key of the site. The signatures must fit into one request.
+pub(crate) const ENDORSEMENTS_MAX: usize = 64;
 /// One request compares for this long, or until it has found this many differences.
 pub(crate) const COMPARE_TIME: Duration = Duration::from_secs(5);
 pub(crate) const DIFFERENCES_MAX: usize = 1_000;

@@ -26,19 +26,24 @@ pub(super) fn revoke(
     Ok(Reply::default())
 }
 
-/// Revokes all tokens of the cluster and of the site.
-pub(crate) fn revoke_all(txn: &mut Transaction<'_>, context: &Context) -> Result<(), Stop> {
-    if !context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
-        return Ok(());
+/// Revokes all tokens of the cluster and of the site. Returns their number as a target of the audit event.
+pub(crate) fn revoke_all(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+) -> Result<(&'static str, String), Stop> {
+    let mut count = 0_usize;
+    if context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+        for (key, _) in txn.scan::<JoinTokenKey>(&[JoinTokenKey::PREFIX], usize::MAX)? {
+            txn.delete(&key);
+            count += 1;
+        }
+        let site_tokens = ReaderKey(SITE_TOKENS.to_owned()).encode();
+        for (key, _) in txn.scan::<ReaderKey>(&site_tokens, usize::MAX)? {
+            txn.delete(&key);
+            count += 1;
+        }
     }
-    for (key, _) in txn.scan::<JoinTokenKey>(&[JoinTokenKey::PREFIX], usize::MAX)? {
-        txn.delete(&key);
-    }
-    let site_tokens = ReaderKey(SITE_TOKENS.to_owned()).encode();
-    for (key, _) in txn.scan::<ReaderKey>(&site_tokens, usize::MAX)? {
-        txn.delete(&key);
-    }
-    Ok(())
+    Ok(("revoked-tokens", count.to_string()))
 }
 
 /// Revokes the tokens that a node has created. Tokens of earlier feature levels name no creator.

@@ -10,7 +10,6 @@ use super::{
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::master_key::{MasterKeyKey, MasterKeyRow};
-use crate::keyspace::site::ProgressKey;
 use crate::keyspace::user::{AccountKey, UserKey};
 
 /// Records the check value of the master key. Only a rotation replaces it.
@@ -52,18 +51,14 @@ pub(super) fn rotate_master_key(
     let Some(known) = known.filter(|known| known.check == command.replaces) else {
         return refuse(Refusal::RowChanged);
     };
-    // The other sites know this site by a key that is derived from the master key.
-    if txn.get(&ProgressKey)?.is_some() {
-        return refuse(Refusal::InUse);
-    }
     let row = MasterKeyRow {
         check: command.check.clone(),
         predecessors: command.predecessors,
         ..known
     };
     txn.put(&MasterKeyKey, &row);
-    join_tokens::revoke_all(txn, context)?;
-    audit_events::record(txn, context, "RotateMasterKey", &[])?;
+    let revoked = join_tokens::revoke_all(txn, context)?;
+    audit_events::record(txn, context, "RotateMasterKey", &[revoked])?;
     let safeguards = PutSafeguards {
         copied_master_key: command.is_copied.then_some(command.check),
         origin: command.origin,

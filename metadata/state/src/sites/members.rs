@@ -1,6 +1,8 @@
 //! Makes a cluster a site, and adds, changes and removes the other ones.
 
-use cairn_model::format_version::{LEVEL_OF_ROUNDS, LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
+use cairn_model::format_version::{
+    LEVEL_OF_ROUNDS, LEVEL_OF_SAFE_DEFAULTS, LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES,
+};
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Member, Progress};
 use cairn_wire::metadata::change_sites::Change;
@@ -47,6 +49,9 @@ pub(crate) fn change(
         }
         Some(Change::Leave(number)) if joining::exists(context) => {
             leaving::leave(txn, context, number, origin)
+        }
+        Some(Change::Rekey(row)) if context.has_level(LEVEL_OF_SAFE_DEFAULTS) => {
+            rekey(txn, context, row, origin)
         }
         Some(change @ (Change::Add(_) | Change::Remove(_) | Change::Relocate(_))) => {
             change_member(txn, context, change, origin)
@@ -97,6 +102,34 @@ fn change_member(
     if is_new {
         join_tokens::use_site_token(txn, context, &row)?;
     }
+    Ok(Reply::default())
+}
+
+/// Gives a member a later key. That includes a removed member, which could not learn of its removal otherwise.
+fn rekey(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    new: SharedMember,
+    origin: Option<&Origin>,
+) -> Result<Reply, Stop> {
+    let mut exchange = progress::load(txn)?;
+    let known = txn.get(&MemberKey(new.member))?;
+    let Some(known) = known.filter(|known| known.key_number < new.key_number) else {
+        return Ok(Reply::default());
+    };
+    let mut row = SharedMember {
+        public_key: new.public_key,
+        key_number: new.key_number,
+        ..known
+    };
+    // At a peer the row keeps its stamp. It would otherwise win over the member's own row, which may have newer addresses.
+    if row.member == exchange.progress.member.0 {
+        let position = txn.next_version();
+        row.stamp = stamps::stored(Some(position));
+        log(txn, context, &row, position, origin)?;
+    }
+    put(txn, &mut exchange, &row)?;
+    progress::store(txn, &exchange)?;
     Ok(Reply::default())
 }
 
@@ -284,6 +317,9 @@ pub(super) fn put(
         row.numbers.clear();
     }
     row.was_empty &= cluster.has_level(LEVEL_OF_ROUNDS);
+    if !cluster.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+        row.key_number = 0;
+    }
     encoding::vector(&row.numbers)?;
     txn.put(&MemberKey(row.member), &row);
     Ok(())
@@ -308,7 +344,7 @@ pub(super) fn log(
     changes::log_at(txn, context, position, record(row), origin)
 }
 
-/// Merges the row of a member. A removal wins over all other changes.
+/// Merges the row of a member. A removal wins over all other changes, and no change brings a replaced key back.
 pub(super) fn merge(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -318,7 +354,13 @@ pub(super) fn merge(
 ) -> Result<(), Stop> {
     source.check([encoding::stamp(&received.stamp)?])?;
     let own = txn.get(&MemberKey(received.member))?;
-    if own.is_some_and(|own| (own.removed, &own.stamp) >= (received.removed, &received.stamp)) {
+    let rank = |row: &SharedMember| {
+        let key_number = context
+            .has_level(LEVEL_OF_SAFE_DEFAULTS)
+            .then_some(row.key_number);
+        (row.removed, key_number, row.stamp.clone())
+    };
+    if own.is_some_and(|own| rank(&own) >= rank(received)) {
         return Ok(());
     }
     put(txn, exchange, received)?;

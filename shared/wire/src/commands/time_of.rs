@@ -87,6 +87,7 @@ pub(super) fn sites(command: &ChangeSites) -> TimeNeed {
             | Change::Add(_)
             | Change::Remove(_)
             | Change::Relocate(_)
+            | Change::Rekey(_)
             | Change::Share(_)
             | Change::Defaults(_)
             | Change::Rejoin(_)

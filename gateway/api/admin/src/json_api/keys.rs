@@ -83,7 +83,9 @@ pub(super) async fn rotate_master_key(
         }
         (RotationStep::Rotate, proof) => {
             trail::target("master-key-change", "rotate");
-            Ok(call.service.rotate_master_key(proof, targets).await?)
+            let mut rotation = call.service.rotate_master_key(proof, targets).await?;
+            rotation.unconfirmed_sites = call.exchange.confirm_key().await?;
+            Ok(rotation)
         }
     }
 }

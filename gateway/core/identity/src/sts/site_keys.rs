@@ -55,10 +55,16 @@ fn document_of(member: u32) -> String {
     format!("sites/credential-key/{member:08x}")
 }
 
+/// A replaced site key counts like a removed member, because the old master key and an old disk reveal the keys of all peers.
+/// Its number is taken from the end of the new key, whereas the number of a member comes from the beginning.
 fn removals(members: &[SharedMember]) -> KnownRemovals {
-    let removed = members.iter().filter(|row| row.removed);
+    let number = |row: &SharedMember| match row.public_key.last_chunk() {
+        _ if row.removed => Some(row.member),
+        Some(end) if row.key_number > 0 => Some(u32::from_be_bytes(*end)),
+        Some(_) | None => None,
+    };
     KnownRemovals {
-        members: removed.map(|row| row.member).collect(),
+        members: members.iter().filter_map(number).collect(),
     }
 }
 
@@ -196,8 +202,9 @@ impl Identities {
         if !is_site {
             return Err(S3Error::new(Code::InvalidToken));
         }
-        let message = "The session token is not valid at this site. Temporary credentials end when a site is removed, and \
-                       those of root or of an older release work only at the site that has issued them.";
+        let message = "The session token is not valid at this site. Temporary credentials end when a site is removed or \
+                       rotates its master key, and those of root or of an older release work only at the site that has \
+                       issued them.";
         Err(S3Error::because(Code::InvalidToken, message))
     }
 

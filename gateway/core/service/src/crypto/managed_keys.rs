@@ -146,7 +146,10 @@ impl Service {
     }
 
     /// Returns a key, which may have been read up to a second ago.
-    async fn managed_key(&self, id: &str) -> Result<Option<wire::EncryptionKey>, S3Error> {
+    pub(super) async fn managed_key(
+        &self,
+        id: &str,
+    ) -> Result<Option<wire::EncryptionKey>, S3Error> {
         let begun = self.clock.monotonic();
         if let Some(row) = self.keys.managed.get(id, begun) {
             return Ok(Some(row));

@@ -21,34 +21,41 @@ use cairn_wire::metadata::{KeyState, MasterKeyPlace, MasterKeyRead, Refusal};
 use super::KeyError;
 use crate::Service;
 
-const AT_SITE: &str = "this store is a site, and the other sites know it by its master key. Run `cairn site leave`, rotate the key, and run `cairn site join` with a new token from another site";
-
 fn refused(why: impl std::fmt::Display) -> KeyError {
     KeyError::Invalid(format!("the master key was not rotated: {why}"))
 }
 
-/// What a copy of the key file lacks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CopyGap {
-    /// The key that encrypts new backups.
-    ActiveKey,
-    /// A predecessor, without which a store from an earlier backup cannot start.
-    EarlierKey,
+/// Checks the proof of a copy, which is the proofs of all keys in that copy, in hexadecimal. A restore of a new backup needs
+/// only the active key, so an operator may have destroyed the earlier keys.
+#[must_use]
+pub fn proves_active_key(ring: &MasterKey, proof: &str) -> bool {
+    let (active, proofs) = (ring.active(), hex::decode(proof).unwrap_or_default());
+    let mut proofs = proofs
+        .chunks(active.proof_of_copy().len())
+        .take(MASTER_KEYS_MAX);
+    proofs.any(|proof| active.is_copy_proven(proof))
 }
 
-/// Checks the proof of a copy, which is the proofs of all keys in that copy, in hexadecimal.
-#[must_use]
-pub fn gap_in_copy(ring: &MasterKey, proof: &str) -> Option<CopyGap> {
-    let proofs = hex::decode(proof).unwrap_or_default();
-    let length = ring.proof_of_copy().len();
-    let is_proven = |key: MasterKey| {
-        let mut proofs = proofs.chunks(length).take(MASTER_KEYS_MAX);
-        proofs.any(|proof| key.is_copy_proven(proof))
+/// Refuses a rotation after which another site would not recognise this site.
+fn check_sites(sites: &wire::SitesAnswer) -> Result<(), KeyError> {
+    let Some(progress) = &sites.progress else {
+        return Ok(());
     };
-    if is_proven(ring.active()) {
-        (!ring.predecessors().all(is_proven)).then_some(CopyGap::EarlierKey)
-    } else {
-        Some(CopyGap::ActiveKey)
+    if progress.is_joining {
+        return Err(refused(
+            "this site is still joining. Wait until `cairn site status` shows it as ready",
+        ));
+    }
+    let is_old = |row: &&wire::SharedMember| {
+        let mut peers = progress.peers.iter();
+        peers.any(|peer| peer.member == row.member && peer.level < LEVEL_OF_SAFE_DEFAULTS)
+    };
+    match sites.members.iter().find(is_old) {
+        None => Ok(()),
+        Some(old) => Err(refused(format_args!(
+            "the site {} has not reported feature level {LEVEL_OF_SAFE_DEFAULTS}, so it could not accept the new key of this site. Upgrade and connect that site, or remove it with `cairn site remove`",
+            old.name
+        ))),
     }
 }
 
@@ -94,13 +101,8 @@ impl Service {
             .await?;
         let new = old.rotated().ok_or(S3Error::new(Code::InternalError))?;
         let file = report.file.as_deref().unwrap_or("the key file");
-        match proof.map(|proof| gap_in_copy(&new, proof)) {
-            Some(Some(CopyGap::EarlierKey)) => {
-                return Err(refused(format_args!(
-                    "the copy lacks an earlier master key, so it cannot restore earlier backups. Copy {file} with all its lines"
-                )));
-            }
-            Some(Some(CopyGap::ActiveKey)) => {
+        match proof {
+            Some(proof) if !proves_active_key(&new, proof) => {
                 return Err(refused(format_args!(
                     "the copy does not contain the new key. Copy {file} again"
                 )));
@@ -110,7 +112,7 @@ impl Service {
                     "the new key has no proven copy. After the next backup, an older copy opens no backup in that target. Copy {file} to another disk or machine, and run `cairn admin rotate-master-key --key-copy COPY`"
                 )));
             }
-            Some(None) | None => {}
+            Some(_) | None => {}
         }
         let predecessors = new.seal_predecessors(self.entropy.as_ref());
         let predecessors = predecessors.map_err(|_| S3Error::new(Code::InternalError))?;
@@ -132,10 +134,6 @@ impl Service {
         });
         match self.sessions.enter().await?.propose(command).await {
             Ok(_) => {}
-            Err(CommitError::Refused {
-                refusal: Refusal::InUse,
-                ..
-            }) => return Err(refused(AT_SITE)),
             Err(CommitError::Refused {
                 refusal: Refusal::RowChanged,
                 ..
@@ -163,9 +161,7 @@ impl Service {
             .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "this request")
             .await?;
         let sites = metadata.sites(wire::GetSites {}).await;
-        if sites.map_err(S3Error::from)?.progress.is_some() {
-            return Err(refused(AT_SITE));
-        }
+        check_sites(&sites.map_err(S3Error::from)?)?;
         let keys = self.list_keys().await?;
         if let Some(full) = keys
             .iter()
@@ -190,6 +186,7 @@ impl Service {
             needs_copy: answer.place() != MasterKeyPlace::Elsewhere || backup_targets > 0,
             file: Some(answer.file).filter(|file| !file.is_empty()),
             renewed_kms_keys: 0,
+            unconfirmed_sites: None,
         };
         Ok((key, report))
     }

@@ -9,6 +9,7 @@
 
 use bytes::Bytes;
 use cairn_keys::DataKey;
+use cairn_model::kms_key::is_in_vault;
 use cairn_objects::encryption::EncryptionContext;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -98,7 +99,14 @@ impl Service {
     ) -> Result<WrappingKey, S3Error> {
         // A key from before a rotation of the master key must not encrypt new objects.
         let master = hex::encode(self.identities.master_key().await?.check_value());
-        let name = format!("{kms}\n{master}\n{}", context.to_json());
+        // A rotation at another site arrives as a new version of the KMS key.
+        let row = if is_in_vault(kms) {
+            None
+        } else {
+            self.managed_key(kms).await?
+        };
+        let versions = row.map_or(1, |row| row.versions.len());
+        let name = format!("{kms}\n{master}\n{versions}\n{}", context.to_json());
         let begun = self.clock.monotonic();
         if let Some(known) = self.keys.current.get(&name, begun) {
             return Ok(known);
