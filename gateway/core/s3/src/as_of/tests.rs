@@ -68,18 +68,20 @@ fn invalid_times_are_refused() {
 #[test]
 fn the_time_is_in_a_header_or_in_the_query() {
     let time = "2026-12-22T16:25:03Z";
+    // The read waits for the end of the present second.
+    let end = Timestamp::from_millis(TIME.millis() + 999);
     assert_eq!(ask(Op::GetObject, "GET", "/b/k", "").unwrap(), None);
-    assert_eq!(ask(Op::GetObject, "GET", "/b/k", time).unwrap(), Some(TIME));
+    assert_eq!(ask(Op::GetObject, "GET", "/b/k", time).unwrap(), Some(end));
     for target in [
         "/b/k?x-cairn-as-of=2026-12-22T16:25:03Z",
         "/b/k?X-Cairn-As-Of=2026-12-22T17:25:03%2B01:00",
         "/b/k?x-cairn-as-of=2026-12-22T17:25:03+01:00",
     ] {
         let got = ask(Op::HeadObject, "HEAD", target, "").unwrap();
-        assert_eq!(got, Some(TIME), "{target}");
+        assert_eq!(got, Some(end), "{target}");
     }
     let both = "/b?x-cairn-as-of=2026-12-22T16:25:03Z";
-    assert_eq!(ask(Op::ListObjects, "GET", both, time).unwrap(), Some(TIME));
+    assert_eq!(ask(Op::ListObjects, "GET", both, time).unwrap(), Some(end));
     assert_eq!(
         refusal(Op::ListObjects, "GET", both, "1"),
         Code::InvalidArgument
