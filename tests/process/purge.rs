@@ -120,11 +120,11 @@ fn a_purge_names_a_running_backup_instead_of_waiting_for_it() {
     let site = Site::new(1);
     let server = site.start();
     let mut objects = Objects::new(&server.client, "held");
-    objects.write(&server.client, &[300_000; 20]);
+    objects.write(&server.client, &[1_000_000; 20]);
     let target = site.home().join("backup");
     let mut backup = Command::new(binary::cairn());
     give_credentials(&mut backup);
-    backup.args(["backup", "create", "--rate", "10kB", "--detach"]);
+    backup.args(["backup", "create", "--rate", "100kB", "--detach"]);
     backup.args(["--endpoint", &server.endpoint]).arg(target);
     let job = must_run(with_key_copy(&mut backup, &site.directories[0]));
     let job = job.trim();

@@ -93,6 +93,7 @@ fn a_removed_disk_keeps_its_shards_until_their_new_disk_confirms_them() {
         site.clear_output();
         let server = site.start();
         site.wait_for_output("the shards on this removed disk are erased");
+        site.wait_for_output("the keys on this removed disk are erased");
         assert!(!has_content(removed) && is_marked(removed));
         assert!(!removed.join("index").exists());
         objects.must_be_there(&server.client, HANG_LIMIT, "after the erasure");
