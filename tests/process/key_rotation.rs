@@ -306,7 +306,9 @@ fn the_generated_key_is_erased_once_all_its_lines_are_supplied_from_elsewhere() 
         let dirs = site.directories.iter();
         dirs.filter(|dir| dir.join("master-key").exists()).count()
     };
-    let (link, file) = (site.home().join("link"), key_file(&site));
+    // A file in memory would not count as a copy, and the temporary directory can be in memory.
+    let on_disk = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let (link, file) = (site.home().join("link"), on_disk.path().join("key"));
     std::os::unix::fs::symlink(site.directories[0].join("master-key"), &link).unwrap();
     for (named, keys, left) in [(&link, &all, 2), (&file, &first, 2), (&file, &all, 0)] {
         std::fs::write(&file, keys).unwrap();

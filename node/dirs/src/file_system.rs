@@ -11,6 +11,9 @@ const COPIES_ON_WRITE: [(u64, &str); 3] = [
     (0xca45_1a4e, "bcachefs"),
 ];
 
+/// The numbers of tmpfs and ramfs.
+const IN_MEMORY: [u64; 2] = [0x0102_1994, 0x8584_58f6];
+
 /// The type of the file system that contains `path`, as `statfs` numbers it.
 ///
 /// # Errors
@@ -18,6 +21,11 @@ const COPIES_ON_WRITE: [(u64, &str); 3] = [
 pub fn kind(path: &Path) -> std::io::Result<u64> {
     let kind = rustix::fs::statfs(path)?.f_type;
     Ok(u64::from_ne_bytes(kind.to_ne_bytes()))
+}
+
+/// Whether `path` is a regular file that outlasts a reboot.
+pub(crate) fn is_persistent_file(path: &Path) -> bool {
+    path.is_file() && kind(path).is_ok_and(|kind| !IN_MEMORY.contains(&kind))
 }
 
 /// The name of a file system type, if it is copy-on-write.

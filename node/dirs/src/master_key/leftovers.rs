@@ -9,6 +9,7 @@ use cairn_keys::MasterKey;
 use cairn_world::{Fault, FaultKind};
 
 use super::{FILE, KeyDirs, read};
+use crate::file_system::is_persistent_file;
 use crate::{erasure, identity, key_location};
 
 /// The master key that the operator gives to a start.
@@ -76,8 +77,8 @@ impl KeyDirs {
                 .map(|dir| fault(dir, &Obstacle::OtherKey))
                 .collect();
         }
-        // With `CAIRN_MASTER_KEY=$(cat DIR/master-key)`, the generated file is the only copy.
-        if !supplied.file.is_some_and(Path::is_file) && !supplied.has_proven_copy {
+        // With `CAIRN_MASTER_KEY=$(cat DIR/master-key)` or systemd's `LoadCredential=`, the generated file can be the only copy.
+        if !supplied.file.is_some_and(is_persistent_file) && !supplied.has_proven_copy {
             return dirs
                 .map(|dir| fault(dir, &Obstacle::UnknownSource))
                 .collect();
@@ -101,7 +102,7 @@ fn fault(dir: &Path, obstacle: &Obstacle) -> Fault {
             "Add the missing lines to the supplied key, or move the file off the data disks",
         ),
         Obstacle::UnknownSource => (
-            "The supplied key comes from a variable or a pipe, which may be filled from this file"
+            "The supplied key comes from a variable, a pipe or a file in memory, which may be filled from this file"
                 .to_owned(),
             "Make sure that the key has a copy outside the data directories, and delete the file",
         ),
@@ -133,6 +134,7 @@ mod tests {
 
     #[test]
     fn the_generated_key_is_erased_only_if_all_its_keys_are_safe_elsewhere() {
+        let in_memory = tempfile::NamedTempFile::new_in("/dev/shm").unwrap();
         // The supplied file and its keys, the proof of a copy, whether the key stays, and the number of faults.
         for (file, keys, has_proven_copy, stays, faults) in [
             (Some("outside"), &[1, 2][..], false, false, 0),
@@ -146,10 +148,13 @@ mod tests {
             (Some("symbolic"), &[1, 2], true, true, 0),
             (Some("hard"), &[1, 2], true, true, 0),
             (Some("/dev/null"), &[1, 2], false, true, 2),
+            (in_memory.path().to_str(), &[1, 2], false, true, 2),
             (None, &[1, 2], false, true, 2),
             (None, &[1, 2], true, false, 0),
         ] {
-            let home = tempfile::tempdir().unwrap();
+            // The temporary directory can be in memory.
+            let program = std::env::current_exe().unwrap();
+            let home = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
             let path = |name: &str| home.path().join(name);
             let dirs = [path("a"), path("b")];
             for (dir, own) in dirs.iter().zip([&[1, 2][..], &[1]]) {
