@@ -87,6 +87,16 @@ pub fn erase_shards(dir: &Path, disk: DiskId) -> Result<(), Fatal> {
     mark_if_erased(dir)
 }
 
+/// Removes an outdated mark from the directory of a disk that is in use. The operator can put a new disk into an erased directory.
+pub fn unmark(dir: &Path) {
+    let path = dir.join(ERASED);
+    if path.exists()
+        && let Err(error) = files::remove(&path)
+    {
+        tracing::warn!(path = %path.display(), %error, "this directory has shards again, but its mark could not be removed");
+    }
+}
+
 /// The disk may have been unmounted or exchanged since the start.
 fn require_disk(dir: &Path, disk: DiskId) -> Result<(), Fatal> {
     if disk_in(dir) == Some(disk) {

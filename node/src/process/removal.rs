@@ -90,8 +90,11 @@ impl Eraser {
                     });
                     // A removed disk must stop counting itself before the others stop counting it.
                     dirs.sort_by_key(|(_, disk)| !disks.removed.contains(disk));
-                    for (dir, _) in dirs {
+                    for (dir, disk) in dirs {
                         disks.record(&dir);
+                        if !disks.removed.contains(&disk) {
+                            erasure::unmark(&dir);
+                        }
                     }
                 };
                 // The outcome is logged.
