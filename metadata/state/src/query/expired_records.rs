@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::limits::COMMIT_TOKENS_PER_ENTRY;
 use cairn_wire::metadata::{Job, JobState};
+use serde::Deserialize;
 
 use super::Rows;
 use crate::apply::ApplyError;
@@ -23,6 +24,19 @@ const HANDING_OVER: [&str; 2] = ["import", "backup-recover"];
 const IMPORT_RECORDS: &str = "imports/buckets/";
 const OMISSIONS: &str = "imports/omissions/";
 
+/// The part of the import's `ImportRecord` that decides about its expiry.
+#[derive(Deserialize)]
+struct ImportedBucket {
+    bucket_id: u64,
+}
+
+/// The part of an `Omission` that decides about the expiry of a job.
+#[derive(Deserialize)]
+struct OmissionOutline {
+    job: Option<String>,
+    state: String,
+}
+
 fn is_over(job: &Job) -> bool {
     matches!(job.state(), JobState::Done | JobState::Cancelled)
 }
@@ -34,10 +48,8 @@ pub(crate) fn has_job_expired(job: &Job, now_ms: u64) -> bool {
 /// The bucket that the record of an import describes. Other documents have none.
 pub(crate) fn imported_bucket(key: &ReaderKey, row: &ReaderRow) -> Option<BucketKey> {
     key.0.strip_prefix(IMPORT_RECORDS)?;
-    let (_, rest) = str::from_utf8(&row.document)
-        .ok()?
-        .split_once(r#""bucket_id":"#)?;
-    Some(BucketKey(rest.split([',', '}']).next()?.parse().ok()?))
+    let record: ImportedBucket = serde_json::from_slice(&row.document).ok()?;
+    Some(BucketKey(record.bucket_id))
 }
 
 /// The encoded keys of the rows for one entry. `after` is the last key that the caller has deleted.
@@ -93,12 +105,11 @@ fn expired_job(rows: &Rows<'_>, now_ms: u64) -> Result<Option<JobKey>, ApplyErro
 
 /// Whether an omission that the operator has not accepted refers to the report of a job.
 fn has_open_omission(rows: &Rows<'_>, job: &Job) -> Result<bool, ApplyError> {
-    // JSON escapes the quotes within a text, so only members match.
-    let member = format!(r#""job":"{}""#, job.name);
     for row in rows.scan::<ReaderKey>(&ReaderKey(OMISSIONS.to_owned()).encode()) {
-        let document = row?.1.document;
-        let text = String::from_utf8_lossy(&document);
-        if text.contains(&member) && !text.contains(r#""state":"accepted""#) {
+        if let Ok(omission) = serde_json::from_slice::<OmissionOutline>(&row?.1.document)
+            && omission.job.as_ref() == Some(&job.name)
+            && omission.state != "accepted"
+        {
             return Ok(true);
         }
     }
