@@ -17,14 +17,15 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::{TimedVersion, limits};
 use cairn_wire::metadata::{
     BumpGeneration, ChangeEvent, ChangeRecord, LiftFreeze, Refusal, ReleaseRestore, Reply, Role,
 };
 
 use super::{
-    Context, Stop, Transaction, changes, checks, cluster, join_tokens, malformed, refuse,
-    reply_with, rollbacks,
+    Context, Stop, Transaction, changes, checks, cluster, history_gaps, join_tokens, malformed,
+    refuse, reply_with, rollbacks,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -49,6 +50,9 @@ pub(super) fn bump(
     checks::forget_all(txn)?;
     // The abandoned history may have used or revoked the restored tokens.
     join_tokens::revoke_all(txn, context)?;
+    if context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+        history_gaps::open_lost_period(txn, context.now_ms + 1)?;
+    }
     if command.voter != 0 {
         leave_voter(txn, command.voter)?;
     }

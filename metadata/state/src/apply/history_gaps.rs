@@ -9,7 +9,7 @@ use cairn_store::prefix_end;
 use cairn_wire::metadata::{Bucket, ChangeEvent, ChangeRecord, Reply, Versioning};
 
 use super::{Context, Stop, Transaction, objects, stamps, versions};
-use crate::history_gaps::{self, BUCKET_SLOT, HashedPath};
+use crate::history_gaps::{self, BUCKET_SLOT, HashedPath, OPEN_END, STORE_GAPS};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::change::{ChangeKey, TrimmedKey};
@@ -76,6 +76,30 @@ pub(crate) fn note_unknown_past(
     };
     let hashes = Vec::new();
     add(txn, HashedPath { row, hashes }, 0, context.now_ms)
+}
+
+/// Records that the store has gone back to its state at `from_ms`, and has lost what it wrote afterwards.
+pub(super) fn open_lost_period(txn: &mut Transaction<'_>, from_ms: u64) -> Result<(), Stop> {
+    let (row, hashes) = (STORE_GAPS, Vec::new());
+    add(txn, HashedPath { row, hashes }, from_ms, OPEN_END)
+}
+
+/// Ends the lost period. The entry of a restore has no time stamp, so a later entry has to do that.
+pub(super) fn close_lost_period(txn: &mut Transaction<'_>, now_ms: u64) -> Result<(), Stop> {
+    let mut row = txn.get(&STORE_GAPS)?.unwrap_or_default();
+    let open = row.gaps.iter_mut().find(|gap| gap.until_ms == OPEN_END);
+    if let Some(gap) = open.filter(|gap| gap.from_ms <= now_ms) {
+        gap.until_ms = now_ms;
+        txn.put(&STORE_GAPS, &row);
+    }
+    Ok(())
+}
+
+/// Returns the time of the last change, up to which even a rolled-back state is known to be complete.
+pub(super) fn last_change_ms(txn: &Transaction<'_>) -> Result<u64, Stop> {
+    let trimmed = RowVersion::from_bytes(&txn.get(&TrimmedKey)?.unwrap_or_default().last);
+    let last = txn.last_key::<ChangeKey>()?.map(|key| key.0);
+    Ok(last.or(trimmed).map_or(0, time_of))
 }
 
 /// Deletes the gaps of a deleted bucket.
@@ -200,6 +224,7 @@ fn seed_page(txn: &mut Transaction<'_>, mut seed: HistorySeedRow) -> Result<(), 
     seed.read = stamps::stored(read);
     if changes.len() < limits::TRIM_CHANGES_PER_ENTRY {
         seed.last = Bytes::new();
+        close_lost_period(txn, seed.upgraded_ms)?;
     }
     if seed.known_from_ms() != 0 {
         txn.put(&HistorySeedKey, &seed);
@@ -210,6 +235,10 @@ fn seed_page(txn: &mut Transaction<'_>, mut seed: HistorySeedRow) -> Result<(), 
 }
 
 fn seed_change(txn: &mut Transaction<'_>, change: &ChangeRecord) -> Result<(), Stop> {
+    close_lost_period(txn, change.time_ms)?;
+    if change.event() == ChangeEvent::GenerationBegun {
+        open_lost_period(txn, change.time_ms)?;
+    }
     if let ChangeEvent::ObjectDeleted | ChangeEvent::LifecycleDeleted = change.event()
         && let Some(version) = RowVersion::from_bytes(&change.version)
         && let Some(bucket) = txn.get(&BucketKey(change.bucket))?.filter(has_past)

@@ -206,6 +206,8 @@ pub(super) fn end(txn: &mut Transaction<'_>, command: &EndLeases) -> Result<Repl
 /// more may be left.
 pub(super) fn expire(txn: &mut Transaction<'_>, context: &Context) -> Result<Reply, Stop> {
     clock::require_expiry(txn, context)?;
+    // A read of the present proposes this command.
+    super::history_gaps::close_lost_period(txn, context.now_ms)?;
     let most = limits::LEASES_PER_ENTRY;
     let of_domains = txn
         .scan::<LeaseEndKey>(&[LeaseEndKey::PREFIX], most)?

@@ -6,13 +6,14 @@
 //! ```
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::{DiskId, TimedVersion};
 use cairn_wire::metadata::{
     BumpGeneration, CheckKind, DiskAhead, DiskRollback, RecordCounters, Refusal, Reply, Rollback,
 };
 use cairn_wire::rollbacks::{DISKS_PER_ENTRY, RUNS_MAX, disks_in};
 
-use super::{Context, Stop, Transaction, generation, malformed, refuse};
+use super::{Context, Stop, Transaction, generation, history_gaps, malformed, refuse};
 use crate::keyspace::check::CheckKey;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
 use crate::keyspace::disk_counter::DiskCounterKey;
@@ -80,6 +81,11 @@ fn freeze(
             site: u32::from_be_bytes(drawn) % TimedVersion::SITE_MAX + 1,
             ..BumpGeneration::default()
         };
+        // The time of the store has advanced since the start, so it does not tell how old the rows are.
+        if context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+            let known_ms = history_gaps::last_change_ms(txn)?;
+            history_gaps::open_lost_period(txn, known_ms + 1)?;
+        }
         generation::bump(txn, context, &bump)?;
     } else if !cluster.is_frozen() {
         let frozen = ClusterRow {

@@ -63,6 +63,7 @@ pub(super) fn begin(
         return malformed("sessions are used up");
     }
     txn.counters_mut().session = id;
+    super::history_gaps::close_lost_period(txn, context.now_ms)?;
     let row = SessionRow {
         begun_ms: context.now_ms,
         gateway: command.gateway,

@@ -4,7 +4,8 @@ use cairn_wire::metadata::IncompletePeriod;
 
 use super::Rows;
 use crate::apply::ApplyError;
-use crate::history_gaps::{BUCKET_SLOT, HashedPath};
+use crate::history_gaps::{BUCKET_SLOT, HashedPath, STORE_GAPS};
+use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::history_gap::{HistoryGap, HistoryGapsKey, HistorySeedKey};
 
 type Incomplete = Option<Box<IncompletePeriod>>;
@@ -59,6 +60,11 @@ fn period_around(
         from_ms: 0,
         until_ms: seed.known_from_ms(),
     };
+    for mut lost in rows.get(&STORE_GAPS)?.unwrap_or_default().gaps {
+        let now_ms = rows.get(&CountersKey)?.unwrap_or_default().time_ms;
+        lost.until_ms = lost.until_ms.min(now_ms);
+        gaps.push(lost);
+    }
     gaps.sort_unstable_by_key(|gap| gap.from_ms);
     for gap in gaps {
         if gap.from_ms > period.until_ms {

@@ -6,9 +6,10 @@ use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_wire::metadata::commit_operation::Operation;
 use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{
-    ApplyLifecycle, Commit, CommitOperation, CreateBucketSnapshot, DeleteBucket, DeleteItem,
-    DeleteVersion, DeleteVersions, ExpireLeases, FindVersion, IncompletePeriod, LifecycleItem,
-    ListedVersion, SeedHistory, TrimChanges, VersionState, Versioning,
+    ApplyLifecycle, BeginSession, BumpGeneration, Commit, CommitOperation, CreateBucketSnapshot,
+    DeleteBucket, DeleteItem, DeleteVersion, DeleteVersions, ExpireLeases, FindVersion,
+    IncompletePeriod, LifecycleItem, ListedVersion, SeedHistory, TrimChanges, VersionState,
+    Versioning,
 };
 
 use super::*;
@@ -334,6 +335,29 @@ fn gap(state: &State, key: &str, time_ms: u64) -> Option<(u64, u64)> {
             Some((from_ms.saturating_sub(START_MS), until_ms - START_MS))
         }
         Refused::BeforeVersioning => unreachable!(),
+    }
+}
+
+#[test]
+fn the_period_that_a_restored_store_has_lost_is_incomplete() {
+    let mut state = State::with_versioning(Versioning::Enabled);
+    at(&mut state, 10, put_inline("t/a", b"1"));
+    at(&mut state, 20, Command::ExpireLeases(ExpireLeases {}));
+    let restore = BumpGeneration {
+        site: 2,
+        ..BumpGeneration::default()
+    };
+    at(&mut state, 20, Command::BumpGeneration(restore));
+    let session = BeginSession {
+        gateway: "restored".into(),
+        level: LEVEL_OF_SAFE_DEFAULTS,
+    };
+    for time_ms in [500, 900] {
+        at(&mut state, time_ms, Command::BeginSession(session.clone()));
+    }
+    for key in ["t/a", "written-after-the-backup"] {
+        let gaps = [20, 21, 499, 500].map(|time_ms| gap(&state, key, time_ms));
+        assert_eq!(gaps, [None, Some((21, 500)), Some((21, 500)), None]);
     }
 }
 
