@@ -22,7 +22,7 @@ const (
 	commitRepeats = 2
 	// For a file up to this length, the search for a base costs too much of what it can save.
 	unsearchedMax = 16 << 20
-	unusableBase  = "its base is not used, because the base is absent, encrypted or not readable"
+	unusableBase  = "its base is not used: the base is absent, encrypted, unreadable or a folder without a final /"
 )
 
 // A bad connection causes these refusals, so they only interrupt an upload.

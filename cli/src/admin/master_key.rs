@@ -57,7 +57,7 @@ pub(super) fn rotate(
         return Ok(());
     }
     Err(Fatal::from_text(format!(
-        "the master key was rotated, but these sites have not confirmed the new key of this site, and may still accept the old key: {}. Do not repeat the rotation. Each site confirms once it is connected, and `cairn site status` then shows no pending changes for it. If a connected site does not confirm, remove this site there, and join again",
+        "the master key was rotated, but these sites have not confirmed the new key of this site, and may still accept the old key: {}. Do not repeat the rotation. Each site confirms once it is connected, and `cairn site list` then shows no pending changes for it. If a connected site does not confirm, remove this site there, and join again",
         console::printable(&unconfirmed.join(", "))
     )))
 }

@@ -37,7 +37,7 @@ If the old key has leaked, replace these next:
 /// The same for a store that is a site.
 pub(crate) const AFTER_ROTATION_AT_SITE: &str = "
 A site also gets a new site key. Each other site rejects the old key once it has confirmed the new key, and its session tokens end.
-Until then, the old key can read and change everything there, so check `cairn site status` for unknown sites.
+Until then, the old key can read and change everything there, so check `cairn site list` for unknown sites.
 The key that sites share for secrets in transit is not replaced. It is useless without the current key of a site.";
 
 #[derive(Debug, Parser)]

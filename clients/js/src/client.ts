@@ -138,7 +138,7 @@ export class Client {
     return du(this.store, url, filter);
   }
 
-  /** Iterates over the changes after a position, or after `"now"`. Without `follow`, it ends at the end of the log. */
+  /** Iterates over the changes after a position or `"now"`. With `follow: false`, it ends at the end of the log. */
   changes(bucket?: string, options: { after?: string; follow?: boolean } = {}): Changes {
     allowOnly(options, ["after", "follow"]);
     return new Changes(this.store, bucket, options.after, options.follow ?? true);

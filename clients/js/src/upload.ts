@@ -37,7 +37,7 @@ export const chunkLimits = { object: 10_000, part: 1_000 };
 const BASE_CHUNKS_MAX = 100_000;
 /** For a content up to this length, the search for a base costs too much of what it can save. */
 const UNSEARCHED_MAX = 16 << 20;
-const UNUSABLE_BASE = "its base is not used, because the base is absent, encrypted or not readable";
+const UNUSABLE_BASE = "its base is not used: the base is absent, encrypted, unreadable or a folder without a final /";
 /** The store names first the chunks that the user cannot reach, and then those that it has lost. */
 const COMMIT_REPEATS = 2;
 /** A bad connection causes these refusals, so they only interrupt an upload. */

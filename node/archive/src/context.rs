@@ -216,7 +216,7 @@ impl Context {
             Err(fault) => fault,
             Ok(Err(Unopened::Damaged)) => Fault::Damaged,
             Ok(Err(Unopened::WrongKey)) => {
-                let why = "its backups were written with another master key. Only the newest key file of the store that wrote them can read them";
+                let why = "its backups were written with another master key. Supply the newest key file of the store that wrote them, with all its earlier lines";
                 return Err(self.error(ErrorKind::WrongKey, why));
             }
             Ok(Err(Unopened::Version(version))) => {

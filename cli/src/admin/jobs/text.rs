@@ -61,8 +61,10 @@ pub(crate) fn progress(job: &Job) -> String {
 }
 
 pub(super) fn result(job: &Job) -> String {
-    let failures = format!("it has failed for {} objects", job.failures);
-    job.problem.clone().unwrap_or(failures)
+    job.problem.clone().unwrap_or_else(|| match job.status {
+        JobState::Cancelled => "it was cancelled".to_owned(),
+        _ => format!("it has failed for {} objects", job.failures),
+    })
 }
 
 pub(super) fn line(job: &Job) -> String {

@@ -26,8 +26,7 @@ impl ObjectUpload<'_> {
         if let Some(named) = named {
             self.base = self.open_base(named);
             if self.base.is_none() {
-                let text =
-                    "its base is not used, because the base is absent, encrypted or not readable";
+                let text = "its base is not used: the base is absent, encrypted, unreadable or a folder without a final /";
                 self.run.progress.explain(self.object, text);
             }
         } else if self.size > UNSEARCHED_LEN_MAX && self.chunks.pieces.is_empty() {

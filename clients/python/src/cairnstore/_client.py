@@ -230,7 +230,7 @@ class Client:
     ) -> Changes:
         """Iterate over the changes after a position, after `"now"`, or after the position in the file `state`.
 
-        `"now"` is the time of this call. Without `follow`, the iterator ends at the end of the log.
+        `"now"` is the time of this call. With `follow=False`, the iterator ends at the end of the log.
         """
         return Changes(self._store, bucket, after, follow, Path(state) if state else None)
 

@@ -24,7 +24,7 @@ PART_CHUNKS = 1_000
 _BASE_CHUNKS_MAX = 100_000
 # For a file up to this length, the search for a base costs too much of what it can save.
 _UNSEARCHED_MAX = 16 << 20
-_UNUSABLE_BASE = "its base is not used, because the base is absent, encrypted or not readable"
+_UNUSABLE_BASE = "its base is not used: the base is absent, encrypted, unreadable or a folder without a final /"
 # The store names first the chunks that the user cannot reach, and then those that it has lost.
 _COMMIT_REPEATS = 2
 # A bad connection causes these refusals, so they only interrupt an upload.

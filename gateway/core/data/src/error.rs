@@ -170,7 +170,8 @@ pub fn quota_exceeded(excess: QuotaExcess<'_>) -> S3Error {
         return over_quota(excess.holder.name(), hint);
     }
     let (limit, used, requested) = (excess.limit, excess.used, excess.requested);
-    let numbers = format!(" Limit: {limit} {unit}, used: {used}, requested: {requested}.{hint}");
+    let numbers =
+        format!(" Limit: {limit} {unit}, used: {used}, requested increase: {requested}.{hint}");
     over_quota(excess.holder.name(), &numbers)
 }
 

@@ -49,8 +49,8 @@ impl IfIncomplete {
         };
         let message = format!(
             "Versions that were current {when} may have expired or been deleted, so the result could be wrong. Choose a time \
-             from {until} on, or a folder without such deletions. To use the versions that are left, add --allow-incomplete \
-             (x-cairn-allow-incomplete: true)."
+             from {until} on, or a folder without such deletions. To use the versions that are left, add --allow-incomplete, \
+             a library's allow_incomplete, or the header x-cairn-allow-incomplete: true."
         );
         Err(S3Error::because(Code::IncompleteHistory, message)
             .with("IncompleteFrom", from)

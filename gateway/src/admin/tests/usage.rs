@@ -125,7 +125,7 @@ async fn only_the_account_and_the_operator_learn_the_numbers_of_an_exceeded_quot
         let quota = format!("/v1/{holder}/quota");
         assert_eq!(limit(&site, &quota, r#"{"bytes":100}"#).await, 200);
         let body = "x".repeat(length);
-        let numbers = format!("Limit: 100 bytes, used: 60, requested: {length}.");
+        let numbers = format!("Limit: 100 bytes, used: 60, requested increase: {length}.");
         for (name, sees) in [("alice", true), ("root", true), ("bob", false)] {
             let message = call(&site, name, Method::PUT, "/bucket/b", &body)
                 .await
@@ -154,7 +154,7 @@ async fn only_the_account_and_the_operator_learn_the_numbers_of_an_exceeded_quot
         .await
         .text();
     assert!(
-        refused.contains("Limit: 1 versions, used: 1, requested: 1."),
+        refused.contains("Limit: 1 versions, used: 1, requested increase: 1."),
         "{refused}"
     );
 }

@@ -43,7 +43,7 @@ fn check_sites(sites: &wire::SitesAnswer) -> Result<(), KeyError> {
     };
     if progress.is_joining {
         return Err(refused(
-            "this site is still joining. Wait until `cairn site status` shows it as ready",
+            "this site is still joining. Wait until `cairn site list` shows it as ready",
         ));
     }
     let is_old = |row: &&wire::SharedMember| {
