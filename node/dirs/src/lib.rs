@@ -9,6 +9,7 @@
 //!   rollback, damaged_metadata         finds outdated and damaged metadata before anything is changed
 //!   fast_dirs, file_permissions        `--metadata-dir` and `--index-dir`; the access to all files
 //!   credentials, erasure               the copies of root's keys; the erasure of removed disks and nodes
+//!   generated_key                      erases the generated master key once a key is supplied
 //!   identity, master_key               the small files that say which store and node a directory belongs to
 //!   fstab                              finds directories whose disk is not mounted
 //!   layout, metadata_files, dir_probe  the names in a directory; calls that may hang
@@ -28,6 +29,7 @@ pub mod file_permissions;
 pub mod file_system;
 pub mod first_placement;
 mod fstab;
+pub mod generated_key;
 pub mod growth;
 pub mod hung_dirs;
 pub mod identity;

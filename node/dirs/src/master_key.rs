@@ -8,8 +8,6 @@
 //!       master-key-check    the check value of the cluster's key, for `cairn doctor` and `cairn restore`
 //! ```
 
-mod leftovers;
-
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -21,8 +19,6 @@ use cairn_metadata::KeyError;
 use cairn_metadata::keys::{HeldKey, KeyStore, Keys};
 use cairn_world::Entropy;
 use rustix::process::{getegid, geteuid, getgroups};
-
-pub use leftovers::SuppliedKey;
 
 /// The environment variable with the key.
 const VARIABLE: &str = "CAIRN_MASTER_KEY";
@@ -230,7 +226,7 @@ fn check_of(dir: &Path) -> Option<CheckValue> {
 /// The data directories of a process with metadata. Those with a copy of the metadata also have the master key.
 pub struct KeyDirs {
     /// The directories with their places in the list of the caller.
-    all: Vec<(usize, PathBuf)>,
+    pub(crate) all: Vec<(usize, PathBuf)>,
     has_copy: Box<dyn Fn(usize) -> bool + Send + Sync>,
     /// The operator's key file.
     given_file: Option<PathBuf>,

@@ -88,7 +88,7 @@ impl LocalServices {
         let recorded = recorded_check(&host);
         let key_dirs = place.key_dirs().with_given_file(key_file);
         if let Some(key) = &given {
-            let supplied = master_key::SuppliedKey {
+            let supplied = cairn_dirs::generated_key::SuppliedKey {
                 key,
                 file: key_file,
                 has_proven_copy: has_proven_key_copy(&host),

@@ -8,8 +8,8 @@ use cairn_host::dir_probe;
 use cairn_keys::MasterKey;
 use cairn_world::{Fault, FaultKind};
 
-use super::{FILE, KeyDirs, read};
 use crate::file_system::is_persistent_file;
+use crate::master_key::{FILE, KeyDirs, read};
 use crate::{erasure, identity, key_location};
 
 /// The master key that the operator gives to a start.
@@ -159,7 +159,7 @@ mod tests {
             let dirs = [path("a"), path("b")];
             for (dir, own) in dirs.iter().zip([&[1, 2][..], &[1]]) {
                 fs::create_dir(dir).unwrap();
-                super::super::write(dir, &ring(own)).unwrap();
+                crate::master_key::write(dir, &ring(own)).unwrap();
             }
             for name in [
                 "outside",
