@@ -15,6 +15,9 @@ pub struct HistoryGapsKey {
     pub slot: u32,
 }
 
+/// The row whose gaps apply to every bucket. No bucket has the ID 0.
+pub const STORE_GAPS: HistoryGapsKey = HistoryGapsKey { bucket: 0, slot: 0 };
+
 impl HistoryGapsKey {
     /// The start of all slots of a bucket.
     #[must_use]

@@ -17,11 +17,6 @@ const FOLDER_SLOTS: u32 = 256;
 const TOP_LEVEL_SLOT: u32 = FOLDER_SLOTS;
 /// The slot whose gaps apply to every key.
 pub(crate) const BUCKET_SLOT: u32 = FOLDER_SLOTS + 1;
-/// The row whose gaps apply to every bucket. No bucket has the ID 0.
-pub(crate) const STORE_GAPS: HistoryGapsKey = HistoryGapsKey {
-    bucket: 0,
-    slot: BUCKET_SLOT,
-};
 /// The end of a gap that has not ended yet.
 pub(crate) const OPEN_END: u64 = u64::MAX;
 /// Deeper keys count as their folder at this depth.

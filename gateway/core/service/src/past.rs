@@ -48,9 +48,9 @@ impl IfIncomplete {
             _ => format!("between {from} and {until}"),
         };
         let message = format!(
-            "Versions that were current {when} may have expired or been deleted, so the result could be wrong. Choose a time \
-             from {until} on, or a folder without such deletions. To use the versions that are left, add --allow-incomplete, \
-             a library's allow_incomplete, or the header x-cairn-allow-incomplete: true."
+            "Versions that were current {when} may have expired, been deleted or been lost in a restore, so the result \
+             could be wrong. Choose a time from {until} on, or a folder without such deletions. To use the versions that are \
+             left, add --allow-incomplete, a library's allow_incomplete, or the header x-cairn-allow-incomplete: true."
         );
         Err(S3Error::because(Code::IncompleteHistory, message)
             .with("IncompleteFrom", from)

@@ -284,6 +284,8 @@ impl Model {
 async fn random_searches_at_changing_gateways_equal_a_filtered_listing() {
     let gateway = TestGateway::new();
     let times = fill(&gateway, &mut SeededRng::new(0)).await;
+    // Only the metadata's time has advanced, and the gateway refuses times that are ahead of its clock.
+    gateway.clock.advance(Duration::from_secs(120));
     let mut compared = 0;
     for seed in 1..=500 {
         let rng = &mut SeededRng::new(seed);

@@ -9,11 +9,13 @@ use cairn_store::prefix_end;
 use cairn_wire::metadata::{Bucket, ChangeEvent, ChangeRecord, Reply, Versioning};
 
 use super::{Context, Stop, Transaction, objects, stamps, versions};
-use crate::history_gaps::{self, BUCKET_SLOT, HashedPath, OPEN_END, STORE_GAPS};
+use crate::history_gaps::{self, BUCKET_SLOT, HashedPath, OPEN_END};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::change::{ChangeKey, TrimmedKey};
-use crate::keyspace::history_gap::{HistoryGap, HistoryGapsKey, HistorySeedKey, HistorySeedRow};
+use crate::keyspace::history_gap::{
+    HistoryGap, HistoryGapsKey, HistorySeedKey, HistorySeedRow, STORE_GAPS,
+};
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::version::VersionKey;
 
@@ -80,16 +82,27 @@ pub(crate) fn note_unknown_past(
 
 /// Records that the store has gone back to its state at `from_ms`, and has lost what it wrote afterwards.
 pub(super) fn open_lost_period(txn: &mut Transaction<'_>, from_ms: u64) -> Result<(), Stop> {
-    let (row, hashes) = (STORE_GAPS, Vec::new());
-    add(txn, HashedPath { row, hashes }, from_ms, OPEN_END)
+    let mut row = txn.get(&STORE_GAPS)?.unwrap_or_default();
+    // An open gap must not absorb later gaps, because it may end before them.
+    if row.gaps.iter().all(|gap| gap.until_ms != OPEN_END) {
+        row.gaps.push(HistoryGap {
+            path: Vec::new(),
+            from_ms,
+            until_ms: OPEN_END,
+        });
+        txn.put(&STORE_GAPS, &row);
+    }
+    Ok(())
 }
 
 /// Ends the lost period. The entry of a restore has no time stamp, so a later entry has to do that.
 pub(super) fn close_lost_period(txn: &mut Transaction<'_>, now_ms: u64) -> Result<(), Stop> {
     let mut row = txn.get(&STORE_GAPS)?.unwrap_or_default();
-    let open = row.gaps.iter_mut().find(|gap| gap.until_ms == OPEN_END);
-    if let Some(gap) = open.filter(|gap| gap.from_ms <= now_ms) {
+    let has_begun = |gap: &HistoryGap| gap.until_ms == OPEN_END && gap.from_ms <= now_ms;
+    if let Some(index) = row.gaps.iter().position(has_begun) {
+        let mut gap = row.gaps.remove(index);
         gap.until_ms = now_ms;
+        history_gaps::add(&mut row.gaps, gap);
         txn.put(&STORE_GAPS, &row);
     }
     Ok(())

@@ -4,9 +4,9 @@ use cairn_wire::metadata::IncompletePeriod;
 
 use super::Rows;
 use crate::apply::ApplyError;
-use crate::history_gaps::{BUCKET_SLOT, HashedPath, STORE_GAPS};
+use crate::history_gaps::{BUCKET_SLOT, HashedPath};
 use crate::keyspace::cluster::CountersKey;
-use crate::keyspace::history_gap::{HistoryGap, HistoryGapsKey, HistorySeedKey};
+use crate::keyspace::history_gap::{HistoryGap, HistoryGapsKey, HistorySeedKey, STORE_GAPS};
 
 type Incomplete = Option<Box<IncompletePeriod>>;
 

@@ -17,6 +17,7 @@ use cairn_state::audit::{AuditReport, audit};
 use cairn_state::keyspace::chunk::{ChunkKey, ChunkRow};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, IncarnationKey, TotalKey, TotalRow};
 use cairn_state::keyspace::cluster::{ClusterKey, ClusterRow, CountersKey, LAYOUT};
+use cairn_state::keyspace::history_gap::{HistoryGap, STORE_GAPS};
 use cairn_state::keyspace::job::{JobKey, JobPageKey};
 use cairn_state::keyspace::missing::{MissingKey, index_keys};
 use cairn_state::keyspace::partition::PartitionKey;
@@ -54,8 +55,8 @@ fn fate(prefix: u8) -> Option<Fate> {
         0x03 | 0x05 | 0x06 | 0x09..=0x0d => Fate::Copied,
         // Sessions and their staged pages, which hold references until garbage collection releases them.
         0x10 | 0x12 => Fate::Copied,
-        // Buckets, objects, manifests and leases.
-        0x20..=0x27 | 0x30..=0x38 | 0x40 | 0x41 | 0x43 | 0x52 | 0x53 | 0x5b | 0x5c => Fate::Copied,
+        // Buckets, objects, the gaps in their history, manifests and leases.
+        0x20..=0x27 | 0x30..=0x3a | 0x40 | 0x41 | 0x43 | 0x52 | 0x53 | 0x5b | 0x5c => Fate::Copied,
         // The change log, replication and sites.
         0x60 | 0x61 | 0x67..=0x6a | 0x70..=0x82 => Fate::Copied,
         // The rows of Raft, the cluster row, partitions, nodes and join tokens.
@@ -146,6 +147,8 @@ pub(crate) struct Translation {
     /// The incarnation of the last chunk. Its session is never open.
     last: Incarnation,
     now_ms: WallMillis,
+    /// The time of the store when the backup was made.
+    backup_ms: WallMillis,
     totals: BTreeMap<TotalKey, TotalRow>,
     backup_jobs: BackupJobs,
 }
@@ -190,6 +193,7 @@ impl Translation {
             table,
             last,
             now_ms,
+            backup_ms: 0,
             totals: BTreeMap::new(),
             backup_jobs: BackupJobs::default(),
         })
@@ -205,6 +209,7 @@ impl Translation {
             Fate::Counters => {
                 let mut row = CountersKey::decode_row(&value).map_err(unreadable)?;
                 row.session = self.last.session.0;
+                self.backup_ms = row.time_ms;
                 // Otherwise the age of the backup would look like a jump of the clock, and writes could be refused.
                 row.time_ms = row.time_ms.max(self.now_ms);
                 put(batch, &CountersKey, &row);
@@ -293,6 +298,14 @@ impl Translation {
         for (key, row) in &self.totals {
             put(&mut batch, key, row);
         }
+        // The new generation knows only the advanced time, so it cannot tell where the lost period begins.
+        let mut lost = get(store, &STORE_GAPS)?.unwrap_or_default();
+        lost.gaps.push(HistoryGap {
+            path: Vec::new(),
+            from_ms: self.backup_ms + 1,
+            until_ms: self.now_ms + 1,
+        });
+        put(&mut batch, &STORE_GAPS, &lost);
         store.commit(&batch).map_err(failed)?;
         begin_generation(store, self.last.generation, entropy)?;
         let report = audit(store.view().as_ref()).map_err(failed)?;

@@ -146,6 +146,21 @@ fn the_contents_stay_and_nothing_names_a_former_disk() {
 }
 
 #[test]
+fn the_past_is_incomplete_from_the_backup_until_the_restore() {
+    let mut before = original();
+    let mut counters = before.row(&CountersKey).unwrap();
+    counters.time_ms = 1_000;
+    set(&mut before, &CountersKey, &counters);
+    let (after, _) = restore(&before, 1, None, 1);
+    let gaps = after.row(&STORE_GAPS).unwrap().gaps;
+    let periods = gaps.iter().map(|gap| (gap.from_ms, gap.until_ms));
+    assert!(
+        periods.eq([(1_001, NOW + 1), (NOW + 1, u64::MAX)]),
+        "{gaps:?}"
+    );
+}
+
+#[test]
 fn each_restore_begins_a_history_of_its_own() {
     let before = original();
     let [mut one, mut other] = [1, 2].map(|seed| restore(&before, 3, None, seed).0);
