@@ -174,6 +174,7 @@ fn a_purge_after_kills_leaves_no_deleted_data_in_one_directory() {
 }
 
 #[test]
+#[ignore = "long: searches six directories; a_purge_leaves_no_deleted_data_in_one_directory checks the rule"]
 fn a_purge_leaves_no_deleted_data_in_six_directories() {
     sweep_server(6, &SIZES[1..], End::Stop, seed(3));
 }

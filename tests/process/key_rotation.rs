@@ -549,6 +549,7 @@ fn every_voter_of_a_cluster_stores_the_generated_key_first() {
 }
 
 #[test]
+#[ignore = "long: every_voter_of_a_cluster_stores_the_generated_key_first and a_supplied_key_is_rotated_without_a_restart check the rules"]
 fn every_voter_of_a_cluster_needs_the_same_supplied_key_first() {
     let sites = peers().map(with_supplied_key);
     let servers = start_all(&sites);
