@@ -15,7 +15,7 @@ const FIRST_GENERATION: u32 = 1;
 const ALWAYS: [(&str, &str); 4] = [
     (
         "accounts",
-        "A removed account keeps its ID, display name and email address, and a deleted KMS key keeps its ID. Policies and rate limits name deleted buckets, users and access keys until you change them.",
+        "A removed account keeps its ID, display name and email address, and a deleted KMS key keeps its ID. A version keeps the names of its last deleted annotations. Policies and rate limits name deleted buckets, users and access keys until you change them.",
     ),
     (
         "removed-disks",
