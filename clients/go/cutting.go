@@ -29,11 +29,16 @@ func firstChunk(ahead []byte, isEnd bool) (int, []byte, error) {
 	if len(ahead) > chunkMax {
 		ahead = ahead[:chunkMax]
 	}
+	if len(ahead) < chunkMin {
+		return len(ahead), ahead, nil
+	}
 	var hash uint32
-	for index := chunkMin - window; index < len(ahead); index++ {
-		hash = hash<<1 + table[ahead[index]]
-		if hash < border && index+1 >= chunkMin {
-			return index + 1, ahead[:index+1], nil
+	for _, next := range ahead[chunkMin-window : chunkMin-1] {
+		hash = hash<<1 + table[next]
+	}
+	for index, next := range ahead[chunkMin-1:] {
+		if hash = hash<<1 + table[next]; hash < border {
+			return chunkMin + index, ahead[:chunkMin+index], nil
 		}
 	}
 	return len(ahead), ahead, nil

@@ -1,6 +1,7 @@
 package cairnstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io/fs"
@@ -8,6 +9,14 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
+)
+
+const (
+	// The bytes that the workers hold at once, unless two chunks are longer.
+	bufferedMax = 32 << 20
+	// The disk writes during the download, so that little is left for the last flush.
+	flushStep = 32 << 20
 )
 
 type download struct {
@@ -107,6 +116,33 @@ func byChunk(listed listing) (groups [][]piece, _ error) {
 	return groups, nil
 }
 
+// run has adjacent whole chunks, which one request can fetch, each with its pieces. Other chunks are runs of their own.
+type run struct {
+	span   piece
+	groups [][]piece
+}
+
+// runsOf returns runs of about 4 MiB, and the length of the longest run.
+func runsOf(groups [][]piece) (runs []run, longest int64) {
+	end := int64(-1)
+	for _, pieces := range groups {
+		first := pieces[0]
+		isWhole := first.ChunkLength == 0 && first.Data == nil
+		if !isWhole || first.Offset != end || runs[len(runs)-1].span.Length >= chunkMax {
+			runs = append(runs, run{span: piece{Offset: first.Offset}})
+		}
+		last := &runs[len(runs)-1]
+		last.groups, last.span.Length = append(last.groups, pieces), last.span.Length+first.Length
+		if last.span.Length > longest {
+			longest = last.span.Length
+		}
+		if end = first.Offset + first.Length; !isWhole {
+			end = -1
+		}
+	}
+	return runs, longest
+}
+
 func (d download) inChunks(ctx context.Context, listed listing) error {
 	groups, err := byChunk(listed)
 	if err != nil {
@@ -124,27 +160,73 @@ func (d download) inChunks(ctx context.Context, listed listing) error {
 	}
 	_, absent := os.Stat(partialPath(d.target, listed.Etag))
 	return d.replace(listed.Etag, listed.Size, func(partial *os.File) error {
-		return each(groups, func(_ int, pieces []piece) (err error) {
-			var chunk []byte
-			first := pieces[0]
-			offset, isCut := offsets[first.Sha256]
-			if !isCut {
-				offset = first.Offset
-			}
+		local := func(wanted piece) []byte {
 			if absent == nil {
-				chunk = found(partial, first.Offset, first)
+				if chunk := found(partial, wanted.Offset, wanted); chunk != nil {
+					return chunk
+				}
 			}
-			if chunk == nil {
-				chunk = found(d.old, offset, first)
+			if offset, isCut := offsets[wanted.Sha256]; isCut {
+				return found(d.old, offset, wanted)
 			}
-			if chunk == nil {
-				if chunk, err = d.fetch(ctx, first); err != nil {
+			return found(d.old, wanted.Offset, wanted)
+		}
+		return d.fill(ctx, partial, listed.Etag, groups, local)
+	})
+}
+
+// fill writes all pieces. local returns the chunk of a piece if a file has it.
+func (d download) fill(ctx context.Context, partial *os.File, etag string, groups [][]piece, local func(piece) []byte) error {
+	runs, longest := runsOf(groups)
+	size := workers
+	for size > 2 && int64(size)*longest > bufferedMax {
+		size--
+	}
+	buffers := sync.Pool{New: func() any { return make([]byte, longest+bytes.MinRead) }}
+	return eachWith(size, runs, func(_ int, next run) (err error) {
+		chunks, isFound := make([][]byte, len(next.groups)), false
+		for index, pieces := range next.groups {
+			chunks[index] = local(pieces[0])
+			isFound = isFound || chunks[index] != nil
+		}
+		if !isFound && (len(chunks) > 1 || (next.span.Length > chunkMax && next.groups[0][0].ChunkLength == 0)) {
+			buffer := buffers.Get()
+			defer buffers.Put(buffer)
+			chunks = d.fetchRun(ctx, etag, next, buffer.([]byte))
+		}
+		for index, pieces := range next.groups {
+			if chunks[index] == nil {
+				if chunks[index], err = d.fetch(ctx, pieces[0]); err != nil {
 					return err
 				}
 			}
-			return d.place(ctx, partial, listed.Etag, pieces, chunk)
-		})
+			if err := d.place(ctx, partial, etag, pieces, chunks[index]); err != nil {
+				return err
+			}
+		}
+		if next.span.Offset/flushStep != (next.span.Offset+next.span.Length)/flushStep {
+			return partial.Sync()
+		}
+		return nil
 	})
+}
+
+// fetchRun returns the verified chunks of a run that one S3 request delivers, which costs the store less.
+func (d download) fetchRun(ctx context.Context, etag string, wanted run, buffer []byte) [][]byte {
+	chunks, get := make([][]byte, len(wanted.groups)), d.rangeCall(etag, wanted.span)
+	get.hasAlternative, get.buffer = true, buffer
+	got, err := d.client.send(ctx, get)
+	// The chunk API is tried next, and its failure is reported.
+	if err != nil || int64(len(got.body)) != wanted.span.Length {
+		return chunks
+	}
+	d.count.add(Progress{Transferred: wanted.span.Length})
+	for index, pieces := range wanted.groups {
+		if chunk := got.body[pieces[0].Offset-wanted.span.Offset:][:pieces[0].Length]; digest(chunk) == pieces[0].Sha256 {
+			chunks[index] = chunk
+		}
+	}
+	return chunks
 }
 
 // fetch returns the verified chunk of a piece, if the chunk API delivers it.

@@ -213,10 +213,15 @@ func (o object) tags(ctx context.Context) values {
 	return tags
 }
 
+func (o object) rangeCall(etag string, wanted piece) call {
+	span := fmt.Sprintf("bytes=%d-%d", wanted.Offset, wanted.Offset+wanted.Length-1)
+	headers := values{"range": span, "if-match": `"` + etag + `"`}
+	return call{method: "GET", path: o.path(), query: values{"versionId": o.version}, headers: headers}
+}
+
 // readRange reads a piece through S3, if the object still has this ETag.
 func (o object) readRange(ctx context.Context, etag string, wanted piece) ([]byte, error) {
-	span := fmt.Sprintf("bytes=%d-%d", wanted.Offset, wanted.Offset+wanted.Length-1)
-	got, err := o.read(ctx, "GET", values{"range": span, "if-match": `"` + etag + `"`})
+	got, err := o.client.send(ctx, o.rangeCall(etag, wanted))
 	if got.status == 412 {
 		return nil, &Error{"PreconditionFailed", "the object was replaced during the download", got.status}
 	}

@@ -22,6 +22,10 @@ type call struct {
 	method, path   string
 	query, headers values
 	body           []byte
+	// bodyDigest is the SHA-256 of the body, if the caller knows it.
+	bodyDigest string
+	// buffer receives the body of the answer, if it is large enough.
+	buffer []byte
 	// lists has the parameters that are repeated.
 	lists map[string][]string
 	// hasAlternative says that the caller has another way, so that a few attempts are enough.
@@ -102,7 +106,7 @@ func (c *Client) send(ctx context.Context, wanted call) (answer, error) {
 			return answer{}, err
 		}
 		wait, _ := strconv.Atoi(wanted.query["wait"])
-		got, err := c.once(ctx, request, wanted.body, c.config.Timeout+time.Duration(wait)*time.Second)
+		got, err := c.once(ctx, request, wanted, c.config.Timeout+time.Duration(wait)*time.Second)
 		if err == nil && got.status >= 300 {
 			err = got.failure()
 		}
@@ -140,7 +144,10 @@ func (c *Client) prepare(ctx context.Context, wanted call) (*http.Request, error
 		if err != nil {
 			return nil, err
 		}
-		sign(request, c.service, digest(wanted.body), credentials, time.Now())
+		if wanted.bodyDigest == "" {
+			wanted.bodyDigest = digest(wanted.body)
+		}
+		sign(request, c.service, wanted.bodyDigest, credentials, time.Now())
 	}
 	// The transport would otherwise decompress an object that was stored with a content encoding.
 	request.Header.Set("accept-encoding", "identity")
@@ -159,15 +166,15 @@ func (w watched) Read(into []byte) (int, error) {
 	return w.Reader.Read(into)
 }
 
-func (c *Client) once(outer context.Context, request *http.Request, body []byte, silence time.Duration) (answer, error) {
+func (c *Client) once(outer context.Context, request *http.Request, wanted call, silence time.Duration) (answer, error) {
 	ctx, cancel := context.WithCancel(outer)
 	defer cancel()
 	timer := time.AfterFunc(silence, cancel)
 	defer timer.Stop()
-	if len(body) > 0 {
+	if body := wanted.body; len(body) > 0 {
 		request.Body, request.ContentLength = io.NopCloser(watched{bytes.NewReader(body), timer, silence}), int64(len(body))
 	}
-	var content bytes.Buffer
+	content := bytes.NewBuffer(wanted.buffer[:0])
 	response, err := c.config.Transport.RoundTrip(request.WithContext(ctx))
 	if err == nil {
 		defer response.Body.Close()

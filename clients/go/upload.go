@@ -22,7 +22,9 @@ const (
 	commitRepeats = 2
 	// For a file up to this length, the search for a base costs too much of what it can save.
 	unsearchedMax = 16 << 20
-	unusableBase  = "its base is not used: the base is absent, encrypted, unreadable or a folder without a final /"
+	// One request asks which chunks are missing among so many bytes.
+	batchLength  = 8 << 20
+	unusableBase = "its base is not used: the base is absent, encrypted, unreadable or a folder without a final /"
 )
 
 // A bad connection causes these refusals, so they only interrupt an upload.
@@ -340,9 +342,16 @@ func batches[T any](items []T, length int) (all [][]T) {
 }
 
 func (u upload) inChunks(ctx context.Context) error {
+	// The MD5 is the slowest step, so it runs meanwhile. After a failure, closing the file ends it.
+	hashed, headers := make(chan error, 1), values{}
+	for name, value := range u.headers {
+		headers[name] = value
+	}
+	go func() { hashed <- addHash(headers, u.file, u.opened.Size()) }()
 	pieces, err := u.sendMissing(ctx)
 	if err == nil {
-		err = addHash(u.headers, u.file, u.opened.Size())
+		err = <-hashed
+		u.headers = headers
 	}
 	if err == nil {
 		err = u.checkUnchanged()
@@ -412,20 +421,28 @@ func (u upload) chunks() *bufio.Scanner {
 
 // sendMissing cuts the file, and uploads the chunks that the account lacks.
 func (u upload) sendMissing(ctx context.Context) (pieces []piece, _ error) {
-	known, running, chunks, end := map[string]bool{}, newGroup(), u.chunks(), int64(0)
+	known, running, chunks, end := map[string]bool{}, newGroup(workers), u.chunks(), int64(0)
 	for _, next := range u.reusable.Chunks {
 		known[next.Sha256] = true
 	}
-	for ctx.Err() == nil && chunks.Scan() {
+	var batch []piece
+	var err error
+	for err == nil && ctx.Err() == nil && chunks.Scan() {
 		next := piece{Offset: end, Length: int64(len(chunks.Bytes())), Sha256: digest(chunks.Bytes())}
 		pieces, end = append(pieces, next), end+next.Length
 		if known[next.Sha256] {
 			u.countChunk(next)
-		} else if known[next.Sha256] = true; !running.start(func() error { return u.offer(ctx, next) }) {
-			break
+		} else {
+			known[next.Sha256], batch = true, append(batch, next)
+		}
+		if len(batch) > 0 && end-batch[0].Offset >= batchLength {
+			err, batch = u.offer(ctx, batch, running), nil
 		}
 	}
-	for _, err := range []error{running.wait(), ctx.Err(), chunks.Err()} {
+	if err == nil && len(batch) > 0 {
+		err = u.offer(ctx, batch, running)
+	}
+	for _, err := range []error{running.wait(), err, ctx.Err(), chunks.Err()} {
 		if err != nil {
 			return nil, err
 		}
@@ -433,26 +450,43 @@ func (u upload) sendMissing(ctx context.Context) (pieces []piece, _ error) {
 	return pieces, nil
 }
 
-func (u upload) offer(ctx context.Context, next piece) error {
+// offer asks which chunks are missing, and starts their uploads.
+func (u upload) offer(ctx context.Context, batch []piece, running *group) error {
+	var digests []string
+	for _, next := range batch {
+		digests = append(digests, next.Sha256)
+	}
 	var reply struct{ Missing []string }
 	ask := u.leasing(call{method: "POST", path: "/cas/missing"})
-	_, err := u.client.exchange(ctx, ask, map[string]any{"chunks": []string{next.Sha256}}, &reply)
-	if err == nil && len(reply.Missing) > 0 {
-		err = u.put(ctx, next)
+	if _, err := u.client.exchange(ctx, ask, map[string]any{"chunks": digests}, &reply); err != nil {
+		return err
 	}
-	if err == nil {
-		u.countChunk(next)
+	for _, next := range batch {
+		next := next
+		send := func() (err error) {
+			if contains(reply.Missing, next.Sha256) {
+				err = u.put(ctx, next)
+			}
+			if err == nil {
+				u.countChunk(next)
+			}
+			return err
+		}
+		if !running.start(send) {
+			return running.failure()
+		}
 	}
-	return err
+	return nil
 }
 
 func (u upload) put(ctx context.Context, next piece) error {
 	chunk, err := readAt(u.file, next.Offset, next.Length)
-	if err == nil && digest(chunk) != next.Sha256 {
-		err = failure("FileChanged", "%s has changed during the upload", u.file.Name())
-	}
 	if err == nil {
-		_, err = u.client.send(ctx, u.leasing(call{method: "PUT", path: "/cas/chunks/" + next.Sha256, body: chunk}))
+		send := call{method: "PUT", path: "/cas/chunks/" + next.Sha256, body: chunk, bodyDigest: next.Sha256}
+		// The store verifies the hash, so it is computed again only to explain a failure.
+		if _, err = u.client.send(ctx, u.leasing(send)); err != nil && digest(chunk) != next.Sha256 {
+			err = failure("FileChanged", "%s has changed during the upload", u.file.Name())
+		}
 	}
 	if err == nil {
 		u.count.add(Progress{Transferred: next.Length})

@@ -12,14 +12,12 @@ type group struct {
 	err   error
 }
 
-func newGroup() *group { return &group{slots: make(chan struct{}, workers)} }
+func newGroup(size int) *group { return &group{slots: make(chan struct{}, size)} }
 
 // start waits for a free worker. It returns false, and drops the step, if an earlier one has failed.
 func (g *group) start(step func() error) bool {
 	g.slots <- struct{}{}
-	g.lock.Lock()
-	defer g.lock.Unlock()
-	if g.err != nil {
+	if g.failure() != nil {
 		<-g.slots
 		return false
 	}
@@ -35,15 +33,23 @@ func (g *group) start(step func() error) bool {
 	return true
 }
 
+func (g *group) failure() error {
+	g.lock.Lock()
+	defer g.lock.Unlock()
+	return g.err
+}
+
 func (g *group) wait() error {
-	for slot := 0; slot < workers; slot++ {
+	for slot := 0; slot < cap(g.slots); slot++ {
 		g.slots <- struct{}{}
 	}
 	return g.err
 }
 
-func each[T any](items []T, step func(int, T) error) error {
-	running := newGroup()
+func each[T any](items []T, step func(int, T) error) error { return eachWith(workers, items, step) }
+
+func eachWith[T any](size int, items []T, step func(int, T) error) error {
+	running := newGroup(size)
 	for number, item := range items {
 		number, item := number, item
 		if !running.start(func() error { return step(number, item) }) {

@@ -3,6 +3,7 @@
 import itertools
 import json
 import threading
+import time
 from collections import Counter
 
 import pytest
@@ -47,6 +48,21 @@ def nth_chunk(wanted):
     return lambda exchange: is_chunk(exchange) and next(numbers) == wanted
 
 
+def with_first_half_written(content, folder):
+    """Choose the answer with the end of the content, once the partial file has the first half."""
+
+    def is_moment(exchange):
+        if not has_content(exchange) or not content.endswith(exchange.answer):
+            return False
+        half, deadline = content[: len(content) // 2], time.monotonic() + 100
+        while not any(file.read_bytes().startswith(half) for file in folder.glob(".cairn-*.partial")):
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+        return True
+
+    return is_moment
+
+
 @pytest.fixture
 def order(bucket, tmp_path):
     return {"url": f"s3://{bucket}/file", "path": tmp_path / "file"}
@@ -62,7 +78,7 @@ def test_a_killed_client_leaves_the_old_content_and_resumes(client, proxy, s3, b
     kill_at(client, proxy, lambda sent: sent.requestline.startswith("POST /cas/objects"), "upload", **order)
     assert proxy.take_bytes() < SIZE - MIB / 2 and stored("file") == content
     file.write_bytes(b"old")
-    kill_at(client, proxy, nth_chunk(13), "download", **order)
+    kill_at(client, proxy, with_first_half_written(content, file.parent), "download", **order)
     assert file.read_bytes() == b"old"
     assert 0 < client("download", **order)["transferred"] < SIZE - MIB / 2
     assert file.read_bytes() == content and list(file.parent.iterdir()) == [file]
@@ -73,10 +89,11 @@ def test_a_stalled_or_refused_request_is_repeated(client, proxy, bucket, order):
     seen = Counter()
 
     def fail_at_first(exchange):
-        kind = (exchange.command, is_chunk(exchange))
+        is_data = is_chunk(exchange) or has_content(exchange)
+        kind = (exchange.command, is_data)
         seen[kind] += 1
         if seen[kind] == 1:
-            exchange.stall() if is_chunk(exchange) else exchange.reply(503, b"")
+            exchange.stall() if is_data else exchange.reply(503, b"")
 
     proxy.after = fail_at_first
     order["path"].write_bytes(content := noise(bucket, MIB))

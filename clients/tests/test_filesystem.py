@@ -183,6 +183,21 @@ def test_of_two_exclusive_writers_one_fails(size, files, bucket, fill, stored):
     assert stored("a") == b"a"
 
 
+@pytest.mark.basic
+def test_a_small_file_with_a_new_key_costs_one_request(files, proxy, s3, bucket, stored):
+    files.pipe({f"{bucket}/{name}": name.encode() for name in "abc"}, ContentType="a/b")
+    assert sorted(proxy.requests) == [f"PUT /{bucket}/{name}" for name in "abc"] and stored("c") == b"c"
+    assert s3.head_object(Bucket=bucket, Key="c")["ContentType"] == "a/b"
+    s3.put_object(Bucket=bucket, Key="a", Body=b"old", ServerSideEncryption="aws:kms")
+    files.pipe(f"{bucket}/a", b"new")
+    assert stored("a") == b"new" and s3.head_object(Bucket=bucket, Key="a")["ServerSideEncryption"] == "aws:kms"
+    # After a key that existed, the file system asks first, until it meets a new key.
+    proxy.requests.clear()
+    for name in "bde":
+        files.pipe(f"{bucket}/{name}", b"b")
+    assert [request.split()[0] for request in proxy.requests] == ["GET", "GET", "PUT", "PUT"]
+
+
 def test_a_failed_writer_stores_nothing(files, bucket, keys):
     with pytest.raises(KeyError), files.open(f"{bucket}/a", "wb") as file:
         file.write(b"half")

@@ -24,6 +24,20 @@ def test_the_chunks_are_those_of_the_published_vectors(cairnstore):
         assert [len(chunk) for chunk in cairnstore.cutting.chunks(content)] == vector["lengths"], vector["name"]
 
 
+@pytest.mark.basic
+def test_a_border_is_found_at_each_place_of_a_block(cairnstore, monkeypatch):
+    def lengths(content):
+        return [len(chunk) for chunk in cairnstore.cutting.chunks(io.BytesIO(content))]
+
+    content, shortest = noise("borders", 2 * MIB), cairnstore.cutting.CHUNK_MIN
+    ending = content[: lengths(content)[0]][-32:]
+    monkeypatch.setattr(cairnstore.cutting, "_BLOCK", 64)
+    assert lengths(ending.rjust(shortest - 1, b"\0") + b"a") == [shortest]
+    for length in range(shortest, shortest + 131):
+        for rest in [b"", b"a", b"ab"]:
+            assert lengths(ending.rjust(length, b"\0") + rest) == [length] + [len(rest)] * bool(rest)
+
+
 def test_a_file_with_too_many_chunks_for_one_request_is_uploaded_in_parts(
     cairnstore, proxy, s3, bucket, tmp_path, monkeypatch
 ):

@@ -21,7 +21,10 @@ export function concat(parts: Bytes[]): Bytes {
   return whole;
 }
 
+/** Unlike Web Crypto, this module of Node.js copies no input and waits for no other thread. */
+export const nodeCrypto = globalThis.process?.getBuiltinModule?.("node:crypto");
+
 export const hash = async (bytes: Bytes): Promise<Bytes> =>
-  new Uint8Array(await crypto.subtle.digest("SHA-256", bytes));
+  new Uint8Array(nodeCrypto?.hash("sha256", bytes, "buffer") ?? (await crypto.subtle.digest("SHA-256", bytes)));
 
 export const sha256 = async (bytes: Bytes): Promise<string> => hex(await hash(bytes));

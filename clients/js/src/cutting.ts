@@ -14,9 +14,10 @@ const TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
 });
 
 function firstLength(ahead: Bytes): number {
+  const [table, end] = [TABLE, ahead.length | 0];
   let hash = 0;
-  for (let at = CHUNK_MIN - WINDOW; at < ahead.length; at++) {
-    hash = ((hash << 1) + (TABLE[ahead[at] as number] as number)) | 0;
+  for (let at = CHUNK_MIN - WINDOW; at < end; at++) {
+    hash = ((hash << 1) + (table[ahead[at] as number] as number)) | 0;
     if (hash >>> BORDER_BITS === 0 && at + 1 >= CHUNK_MIN) return at + 1;
   }
   return ahead.length;
@@ -27,10 +28,11 @@ export async function* chunks(content: Blob | Source): AsyncGenerator<{ offset: 
   const source = sourceOf(content);
   let ahead: Bytes = new Uint8Array();
   for (let offset = 0; offset < source.size;) {
-    if (ahead.length < Math.min(CHUNK_MAX, source.size - offset)) {
-      ahead = await source.read(offset, Math.min(4 * CHUNK_MAX, source.size - offset));
+    let length = firstLength(ahead.subarray(0, CHUNK_MAX));
+    if (length === ahead.length && length < Math.min(CHUNK_MAX, source.size - offset)) {
+      ahead = await source.read(offset, Math.min(2 * CHUNK_MAX, source.size - offset));
+      length = firstLength(ahead.subarray(0, CHUNK_MAX));
     }
-    const length = firstLength(ahead.subarray(0, CHUNK_MAX));
     if (length === 0) return;
     yield { offset, bytes: ahead.subarray(0, length) };
     ahead = ahead.subarray(length);

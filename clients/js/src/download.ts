@@ -1,12 +1,16 @@
 import { type Bytes, fromBase64, sha256 } from "./bytes.js";
 import { contradictsChecksum, hasAllChunks, hasChecksum, isEqual } from "./comparison.js";
-import { CHUNK_MIN, chunks } from "./cutting.js";
+import { CHUNK_MAX, CHUNK_MIN, chunks } from "./cutting.js";
 import { CairnError } from "./error.js";
 import { hidesHashes, type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
 import type { Counter } from "./progress.js";
-import { type Source, section, spans } from "./source.js";
-import { each } from "./workers.js";
+import { type Source, type Span, section, spans } from "./source.js";
+import { each, WORKERS } from "./workers.js";
 
+/** The bytes that the workers hold at once, unless two chunks are longer. */
+const BUFFERED_MAX = 32 << 20;
+/** The disk writes during the download, so that little is left for the last flush. */
+const FLUSH_STEP = 32 << 20;
 const UNCHECKED = "is not checked, because the store shows no checksum that this library knows";
 
 /** Collects the bytes of a download. */
@@ -14,6 +18,7 @@ export interface Sink extends Source {
   /** Whether an earlier download of this object has written to it. */
   readonly isResumed: boolean;
   write(offset: number, bytes: Bytes): Promise<void>;
+  flush?(): Promise<void>;
 }
 
 export interface Target {
@@ -29,9 +34,17 @@ async function found(source: Source | undefined, offset: number, piece: Piece): 
   return bytes && (await sha256(bytes)) === piece.sha256 ? bytes : undefined;
 }
 
-/** Returns the pieces of each chunk. */
-function byChunk(listing: Listing): Iterable<[Piece, ...Piece[]]> {
-  const groups = new Map<string, [Piece, ...Piece[]]>();
+/** The pieces of one chunk. */
+type Group = [Piece, ...Piece[]];
+
+/** Adjacent whole chunks, which one request can fetch. Other chunks are runs of their own. */
+interface Run extends Span {
+  groups: Group[];
+  isWhole: boolean;
+}
+
+function byChunk(listing: Listing): Iterable<Group> {
+  const groups = new Map<string, Group>();
   let end = 0;
   for (const piece of listing.chunks) {
     if (!groups.get(piece.sha256)?.push(piece)) groups.set(piece.sha256, [piece]);
@@ -39,6 +52,21 @@ function byChunk(listing: Listing): Iterable<[Piece, ...Piece[]]> {
   }
   if (end !== listing.size) throw new CairnError("InvalidAnswer", "the listed chunks do not cover the object");
   return groups.values();
+}
+
+/** Returns runs of about 4 MiB. */
+function runsOf(groups: Iterable<Group>): Run[] {
+  const runs: Run[] = [];
+  for (const group of groups) {
+    const [{ offset, length, chunk_length, data }] = group;
+    const isWhole = chunk_length === undefined && data === undefined;
+    const last = runs.at(-1);
+    if (isWhole && last?.isWhole && last.offset + last.length === offset && last.length < CHUNK_MAX) {
+      last.groups.push(group);
+      last.length += length;
+    } else runs.push({ offset, length, isWhole, groups: [group] });
+  }
+  return runs;
 }
 
 export class Download {
@@ -58,22 +86,44 @@ export class Download {
   }
 
   async #inChunks(etag: string, listing: Listing): Promise<void> {
-    const [groups, old, offsets] = [byChunk(listing), this.target.old, new Map<string, number>()];
+    const [runs, old, offsets] = [runsOf(byChunk(listing)), this.target.old, new Map<string, number>()];
     if (old) await each(chunks(old), async ({ offset, bytes }) => offsets.set(await sha256(bytes), offset));
     await this.target.replace(etag, listing.size ?? 0, async (sink) => {
-      await each(groups, async (pieces) => {
-        const [first] = pieces;
-        const chunk =
-          (await found(sink.isResumed ? sink : undefined, first.offset, first)) ??
-          (await found(old, offsets.get(first.sha256) ?? first.offset, first)) ??
-          (await this.#fetch(first));
-        for (const piece of pieces) {
-          const bytes = chunk?.subarray(piece.chunk_offset).subarray(0, piece.length);
-          await sink.write(piece.offset, bytes?.length === piece.length ? bytes : await this.#overS3(etag, piece));
-          this.counter.add({ bytes: piece.length });
+      const local = async ([first]: Group) =>
+        (await found(sink.isResumed ? sink : undefined, first.offset, first)) ??
+        (await found(old, offsets.get(first.sha256) ?? first.offset, first));
+      const longest = runs.reduce((most, run) => Math.max(most, run.length), 1);
+      const buffers: Bytes[] = [];
+      const fill = async (run: Run) => {
+        const buffer = buffers.pop() ?? new Uint8Array(longest);
+        const onDisk = await Promise.all(run.groups.map(local));
+        const verified = onDisk.some(Boolean) ? onDisk : await this.#fetchRun(etag, run, buffer);
+        for (const [index, pieces] of run.groups.entries()) {
+          const chunk = verified[index] ?? (await this.#fetch(pieces[0]));
+          for (const piece of pieces) {
+            const bytes = chunk?.subarray(piece.chunk_offset).subarray(0, piece.length);
+            await sink.write(piece.offset, bytes?.length === piece.length ? bytes : await this.#overS3(etag, piece));
+            this.counter.add({ bytes: piece.length });
+          }
         }
-      });
+        buffers.push(buffer);
+        if ((run.offset % FLUSH_STEP) + run.length >= FLUSH_STEP) await sink.flush?.();
+      };
+      await each(runs, fill, Math.min(WORKERS, Math.max(2, Math.floor(BUFFERED_MAX / longest))));
     });
+  }
+
+  /** Returns the verified chunks of a run that one S3 request delivers, which costs the store less. */
+  async #fetchRun(etag: string, run: Run, buffer: Bytes): Promise<(Bytes | undefined)[]> {
+    if (!run.isWhole || (run.groups.length === 1 && run.length <= CHUNK_MAX)) return [];
+    // The chunk API is tried next, and its failure is reported.
+    const content = await this.source.range(etag, run, true, buffer).catch(() => undefined);
+    this.counter.add({ transferred: content?.length });
+    const verify = async ([first]: Group) => {
+      const chunk = content?.subarray(first.offset - run.offset).subarray(0, first.length);
+      return chunk && (await sha256(chunk)) === first.sha256 ? chunk : undefined;
+    };
+    return Promise.all(run.groups.map(verify));
   }
 
   /** Returns the verified chunk of a piece, if the chunk API delivers it. */

@@ -6,15 +6,20 @@ import { basename, dirname, join, sep } from "node:path";
 import { type Bytes, hex, sha256, utf8 } from "./bytes.js";
 import type { Sink } from "./download.js";
 import { CairnError } from "./error.js";
-import { PART_LENGTH } from "./object.js";
 import type { Counter } from "./progress.js";
 import { type Source, type Span, spans } from "./source.js";
+
+const HASHED_BLOCK = 1 << 20;
 
 export const statIfAny = (path: string): Promise<Stats | undefined> =>
   stat(path).catch((error) => (error.code === "ENOENT" ? undefined : Promise.reject(error)));
 
-async function readAt(file: FileHandle, offset: number, length: number): Promise<Bytes> {
-  const bytes = new Uint8Array(length);
+async function readAt(
+  file: FileHandle,
+  offset: number,
+  length: number,
+  bytes = new Uint8Array(length),
+): Promise<Bytes> {
   let filled = 0;
   for (let more = 1; more > 0 && filled < length; filled += more) {
     more = (await file.read(bytes, filled, length - filled, offset + filled)).bytesRead;
@@ -30,8 +35,9 @@ async function writeAt(file: FileHandle, offset: number, bytes: Bytes): Promise<
 
 async function hashAt(file: FileHandle, algorithm: string, part: Span): Promise<Bytes> {
   const digest = createHash(algorithm);
-  for (const { offset, length } of spans(part.length, PART_LENGTH))
-    digest.update(await readAt(file, part.offset + offset, length));
+  const buffer = new Uint8Array(Math.min(part.length, HASHED_BLOCK));
+  for (const { offset, length } of spans(part.length, HASHED_BLOCK))
+    digest.update(await readAt(file, part.offset + offset, length, buffer));
   return new Uint8Array(digest.digest());
 }
 
@@ -102,6 +108,7 @@ export async function replaceFile(
       hash: (...asked) => hashAt(file, ...asked),
       read: (...span) => readAt(file, ...span),
       write: (...at) => writeAt(file, ...at),
+      flush: () => file.sync(),
     });
     if (old) await file.chmod(old.mode & 0o777);
     await takeOver(file, target, counter);

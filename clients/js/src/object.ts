@@ -99,10 +99,10 @@ export class StoredObject {
     return { "x-cairn-target": encodedPath(this.path).slice(1), "x-cairn-target-size": size };
   }
 
-  #read(method: string, headers: Values, hasAlternative = false): Promise<Answer> {
+  #read(method: string, headers: Values, hasAlternative = false, buffer?: Bytes): Promise<Answer> {
     // fetch would otherwise decompress an object that was stored with a content encoding.
     const query = { versionId: this.versionId, "response-content-encoding": method === "GET" ? "identity" : undefined };
-    return this.store.send(method, this.path, { query, headers, hasAlternative });
+    return this.store.send(method, this.path, { query, headers, hasAlternative, buffer });
   }
 
   async head(headers: Values = { "x-amz-checksum-mode": "ENABLED" }): Promise<Fields> {
@@ -161,11 +161,9 @@ export class StoredObject {
   }
 
   /** Reads a range, if the object still has this ETag. */
-  async range(etag: string, { offset, length }: Span): Promise<Bytes> {
-    const answer = await this.#read("GET", {
-      range: `bytes=${offset}-${offset + length - 1}`,
-      "if-match": `"${etag}"`,
-    });
+  async range(etag: string, { offset, length }: Span, hasAlternative = false, buffer?: Bytes): Promise<Bytes> {
+    const headers = { range: `bytes=${offset}-${offset + length - 1}`, "if-match": `"${etag}"` };
+    const answer = await this.#read("GET", headers, hasAlternative, buffer);
     if (answer.status === 412)
       throw new CairnError("PreconditionFailed", "the object was replaced during the download", 412);
     if (answer.success().body.length === length) return answer.body;

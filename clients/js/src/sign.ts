@@ -1,4 +1,4 @@
-import { type Bytes, hex, sha256, utf8 } from "./bytes.js";
+import { type Bytes, hex, nodeCrypto, sha256, utf8 } from "./bytes.js";
 
 export interface Credentials {
   accessKeyId: string;
@@ -12,6 +12,7 @@ export const percentEncoded = (text: string): string =>
 export const encodedPath = (path: string): string => path.split("/").map(percentEncoded).join("/");
 
 async function hmac(key: Bytes, message: string): Promise<Bytes> {
+  if (nodeCrypto) return new Uint8Array(nodeCrypto.createHmac("sha256", key).update(message).digest());
   const imported = await crypto.subtle.importKey("raw", key, { name: "HMAC", hash: "SHA-256" }, false, ["sign"]);
   return new Uint8Array(await crypto.subtle.sign("HMAC", imported, utf8(message)));
 }

@@ -29,7 +29,7 @@ export interface Settings {
   timeout?: number;
   /** How often a request is sent at most. By default it is repeated for a minute. */
   maxAttempts?: number;
-  /** Replaces the global `fetch`. */
+  /** Replaces the global `fetch`, or the HTTP client of `cairnstore/node`. */
   fetch?: Fetch;
   /** Ends all requests of the client. */
   signal?: AbortSignal;
@@ -41,6 +41,10 @@ export interface Call {
   query?: Values;
   headers?: Values;
   body?: Bytes;
+  /** The SHA-256 of the body, if the caller knows it. */
+  bodyDigest?: string;
+  /** Receives the body of the answer, as far as it fits. */
+  buffer?: Bytes;
   /** Whether the caller has another way, so that a few attempts are enough. */
   hasAlternative?: boolean;
   service?: "sts";
@@ -87,7 +91,7 @@ export class Store {
   async send(
     method: string,
     path: string,
-    { query, headers, body, hasAlternative, service }: Call = {},
+    { query, headers, body, bodyDigest, buffer, hasAlternative, service }: Call = {},
   ): Promise<Answer> {
     if (/\/\.\.?(\/|$)/.test(path)) throw new CairnError("InvalidArgument", `${path}: fetch cannot send this key`);
     const { endpoint, credentials, timeout = TIMEOUT, signal } = this.settings;
@@ -101,7 +105,7 @@ export class Store {
     }
     const plain = Object.fromEntries(given({ ...headers, "x-cairn-as-of": asOf }));
     if (this.allowIncomplete && (asOf || query?.as_of)) plain["x-cairn-allow-incomplete"] = "true";
-    const digest = await sha256(body ?? new Uint8Array());
+    const digest = bodyDigest ?? (await sha256(body ?? new Uint8Array()));
     const maxAttempts = this.settings.maxAttempts ?? (hasAlternative ? FEW_ATTEMPTS : undefined);
     const start = performance.now();
     for (let attempt = 1; ; attempt++) {
@@ -118,7 +122,7 @@ export class Store {
         timeout * (body ? 2 ** (Math.min(attempt, FEW_ATTEMPTS) - 1) : 1) + 1000 * Number(query?.wait ?? 0);
       let wait: number | undefined;
       try {
-        const answer = await once(url, request, silence, this.settings);
+        const answer = await once(url, request, silence, this.settings, buffer);
         const requested = requestedPause(answer.headers.get("retry-after") ?? "", Date.now());
         wait = nextPause(attempt, maxAttempts, performance.now() - start, requested);
         if (wait === undefined || !PASSING.includes(answer.status)) return answer;
@@ -138,27 +142,45 @@ export class Store {
   }
 }
 
-async function once(url: URL, request: Outgoing, silence: number, settings: Settings): Promise<Answer> {
+async function once(
+  url: URL,
+  request: Outgoing,
+  silence: number,
+  settings: Settings,
+  buffer = new Uint8Array(),
+): Promise<Answer> {
   const { signal: outer, fetch = globalThis.fetch } = settings;
   const controller = new AbortController();
-  const watch = () => setTimeout(() => controller.abort(new Error(`silent for ${silence} ms`)), silence);
+  let heard = performance.now();
+  const watch = (): void => {
+    const left = heard + silence - performance.now();
+    if (left > 0) timer = setTimeout(watch, left);
+    else controller.abort(new Error(`silent for ${silence} ms`));
+  };
   const signal = outer ? AbortSignal.any([outer, controller.signal]) : controller.signal;
-  let timer = watch();
+  let timer = setTimeout(watch, silence);
   try {
     // With this mode fetch sends `Cache-Control`, which a write would store with the object.
     const cache = ["GET", "HEAD"].includes(request.method) ? "no-store" : undefined;
     const response = await fetch(url, { ...request, signal, cache, redirect: "manual" });
     const [reader, parts] = [response.body?.getReader(), [] as Bytes[]];
+    let buffered = 0;
     for (let length = 0, part = await reader?.read(); part?.value; part = await reader?.read()) {
-      clearTimeout(timer);
-      timer = watch();
-      parts.push(part.value);
+      heard = performance.now();
       length += part.value.length;
+      if (length <= buffer.length) {
+        buffer.set(part.value, buffered);
+        buffered = length;
+      } else parts.push(part.value);
       if (length > ANSWER_MAX)
         controller.abort(new CairnError("InvalidAnswer", `an answer has more than ${ANSWER_MAX} bytes`));
       signal.throwIfAborted();
     }
-    return new Answer(response.status, response.headers, concat(parts));
+    return new Answer(
+      response.status,
+      response.headers,
+      concat(buffered ? [buffer.subarray(0, buffered), ...parts] : parts),
+    );
   } finally {
     clearTimeout(timer);
   }

@@ -70,22 +70,22 @@ function responseOf(message: http.IncomingMessage): Awaited<ReturnType<Fetch>> {
   return { status: message.statusCode ?? 0, headers, body };
 }
 
-/** Returns a substitute for `fetch` if a proxy or certificates are set. That of Node.js takes neither. */
-export function transportFor(endpoint: URL, caBundle: string | undefined, timeout: number): Fetch | undefined {
+/** Returns a substitute for `fetch`. That of Node.js takes no proxy and no certificates, and copies each body. */
+export function transportFor(endpoint: URL, caBundle: string | undefined, timeout: number): Fetch {
   const isSecure = endpoint.protocol === "https:";
   const proxy = proxyFor(endpoint);
   const ca = caBundle && (isSecure || proxy?.protocol === "https:") ? readNamed(caBundle) : undefined;
   if (ca?.includes("CERTIFICATE-----") === false)
     throw new CairnError("InvalidSettings", `${caBundle} has no certificate in the format PEM`);
-  if (!proxy && !ca) return undefined;
-  const agent = proxy ? tunnelling(proxy, endpoint, ca, timeout) : new https.Agent({ keepAlive: true, ca });
+  const direct = isSecure ? https : http;
+  const agent = proxy ? tunnelling(proxy, endpoint, ca, timeout) : new direct.Agent({ keepAlive: true, ca });
   return (url, { method, headers, body, signal }) =>
     new Promise((resolve, reject) => {
       const options = { method, signal, headers: { ...headers, host: url.host } };
       const request =
         proxy && !isSecure
           ? toProxy(proxy, { ...options, path: url.href, ca })
-          : https.request(url, { ...options, agent });
+          : direct.request(url, { ...options, agent });
       request.on("error", reject).on("response", (message) => resolve(responseOf(message)));
       request.end(body);
     });

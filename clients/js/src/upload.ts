@@ -37,6 +37,8 @@ export const chunkLimits = { object: 10_000, part: 1_000 };
 const BASE_CHUNKS_MAX = 100_000;
 /** For a content up to this length, the search for a base costs too much of what it can save. */
 const UNSEARCHED_MAX = 16 << 20;
+/** One request asks which chunks are missing among so many bytes. */
+const BATCH_LENGTH = 8 << 20;
 const UNUSABLE_BASE = "its base is not used: the base is absent, encrypted, unreadable or a folder without a final /";
 /** The store names first the chunks that the user cannot reach, and then those that it has lost. */
 const COMMIT_REPEATS = 2;
@@ -45,6 +47,23 @@ const CONNECTION_FAULTS = ["BadDigest", "IncompleteBody", "RequestTimeout"];
 
 /** Returns the length of the parts of a content that is uploaded through S3. */
 export const partLength = (size: number): number => Math.max(PART_LENGTH, Math.ceil(size / 10_000 / 2 ** 20) * 2 ** 20);
+
+interface Chunk {
+  offset: number;
+  bytes: Bytes;
+}
+
+async function* inBatches(all: AsyncIterable<Chunk>): AsyncGenerator<(Chunk & { digest: string })[]> {
+  let batch: Promise<Chunk & { digest: string }>[] = [];
+  let start = 0;
+  for await (const chunk of all) {
+    batch.push(sha256(chunk.bytes).then((digest) => ({ ...chunk, digest })));
+    if (chunk.offset + chunk.bytes.length - start < BATCH_LENGTH) continue;
+    yield await Promise.all(batch);
+    [batch, start] = [[], chunk.offset + chunk.bytes.length];
+  }
+  yield await Promise.all(batch);
+}
 
 export class Upload {
   #headers: Fields = {};
@@ -275,34 +294,43 @@ export class Upload {
     return undefined;
   }
 
-  async *#chunks(old: Listing): AsyncGenerator<{ offset: number; bytes: Bytes }> {
+  async *#chunks(old: Listing): AsyncGenerator<Chunk> {
     const step = await this.#oldStep(old);
     if (!step) return yield* chunks(this.source);
     for (const { offset, length } of spans(this.source.size, step))
       yield { offset, bytes: await this.source.read(offset, length) };
   }
 
-  async #inChunks(old: Listing): Promise<void> {
+  /** Yields all chunks, and whether the account lacks them. */
+  async *#offered(old: Listing): AsyncGenerator<Chunk & { digest: string; isMissing: boolean }> {
     const known = new Set(old.chunks.map((piece) => piece.sha256));
-    const pieces = await each(this.#chunks(old), async ({ offset, bytes }) => {
-      const digest = await sha256(bytes);
-      if (!known.has(digest)) {
-        known.add(digest);
-        const answer = await this.target.store.submit("/cas/missing", { chunks: [digest] }, {}, this.#lease);
-        if (answer.success().json<{ missing: string[] }>().missing.length > 0) await this.#put(digest, bytes);
-      }
+    for await (const batch of inBatches(this.#chunks(old))) {
+      const asked = [...new Set(batch.map(({ digest }) => digest)).difference(known)];
+      for (const digest of asked) known.add(digest);
+      const ask = () => this.target.store.submit("/cas/missing", { chunks: asked }, {}, this.#lease);
+      const missing = new Set(asked.length > 0 ? (await ask()).success().json<{ missing: string[] }>().missing : []);
+      for (const chunk of batch) yield { ...chunk, isMissing: missing.delete(chunk.digest) };
+    }
+  }
+
+  async #inChunks(old: Listing): Promise<void> {
+    // The MD5 of a file is computed meanwhile. After a failure, closing the file ends that.
+    const hashed = this.source.etag && withHash(this.#headers, this.source);
+    hashed?.catch(() => undefined);
+    const pieces = await each(this.#offered(old), async ({ offset, bytes, digest, isMissing }) => {
+      if (isMissing) await this.#put(digest, bytes);
       this.counter.add({ bytes: bytes.length });
       this.#doneInChunks += bytes.length;
       return { offset, length: bytes.length, sha256: digest };
     });
     if (pieces.length <= chunkLimits.object) {
-      const metadata = metadataIn(await withHash(this.#headers, this.source));
+      const metadata = metadataIn(await (hashed ?? withHash(this.#headers, this.source)));
       await this.source.checkUnchanged?.();
       const tags = this.#headers[TAGGING] && Object.fromEntries(new URLSearchParams(this.#headers[TAGGING]));
       await this.#commit(old, pieces, {}, { content_type: this.#headers["content-type"], metadata, tags });
       return;
     }
-    this.#headers = await withHashHeader(this.#headers, this.source);
+    this.#headers = await (hashed ?? withHashHeader(this.#headers, this.source));
     await this.source.checkUnchanged?.();
     await this.#multipart(batches(pieces, chunkLimits.part), (part, query) => this.#commit(old, part, query));
     await this.#endLeases();
@@ -316,7 +344,8 @@ export class Upload {
   }
 
   async #put(digest: string, body: Bytes): Promise<void> {
-    (await this.target.store.send("PUT", `/cas/chunks/${digest}`, { headers: this.#lease, body })).success();
+    const call = { headers: this.#lease, body, bodyDigest: digest };
+    (await this.target.store.send("PUT", `/cas/chunks/${digest}`, call)).success();
     this.counter.add({ transferred: body.length });
   }
 

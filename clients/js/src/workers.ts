@@ -5,6 +5,7 @@ export const WORKERS = 8;
 export async function each<T, R>(
   items: Iterable<T> | AsyncIterable<T>,
   step: (item: T, index: number) => Promise<R>,
+  workers = WORKERS,
 ): Promise<R[]> {
   const [results, errors, running] = [[] as R[], [] as unknown[], new Set<Promise<unknown>>()];
   const run = async (item: T, index: number): Promise<void> => {
@@ -13,7 +14,7 @@ export async function each<T, R>(
   let count = 0;
   try {
     for await (const item of items) {
-      if (running.size === WORKERS) await Promise.race(running);
+      if (running.size === workers) await Promise.race(running);
       if (errors.length > 0) break;
       const task: Promise<unknown> = run(item, count++)
         .catch((error) => errors.push(error))

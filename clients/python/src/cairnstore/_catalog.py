@@ -36,7 +36,8 @@ def pages(store: Store, url: str | None, filters: Json, **options: Any) -> Itera
         if "complete" not in page:
             raise CairnError("InvalidAnswer", "the answer is no page of the catalog")
         for bucket in page["importing"]:
-            warnings.warn(f"{bucket} is being imported, and objects that have not arrived are left out", stacklevel=3)
+            message = f"an import or a fork is still filling {bucket}, so objects that have not arrived are left out"
+            warnings.warn(message, stacklevel=3)
         yield page
         if not page["token"]:
             return

@@ -4,7 +4,7 @@ import base64
 import io
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
@@ -16,10 +16,14 @@ from ._objects import PART_LENGTH, Listing, Object
 from ._progress import Counter
 from ._retries import PASSING
 from ._store import Json
-from ._workers import each
+from ._workers import WORKERS, each
 
 # So many bytes travel in vain if an object of unknown size is larger.
 _SMALL = 1 << 20
+# The bytes that the workers hold at once, unless two chunks are longer.
+_BUFFERED_MAX = 48 << 20
+# The disk writes during the download, so that little is left for the last flush.
+_FLUSH_STEP = 32 << 20
 _UNCHECKED = "is not checked, because the store shows no checksum that this library knows"
 
 
@@ -41,6 +45,21 @@ def _by_chunk(listing: Listing) -> list[list[Json]]:
     if end != listing.size:
         raise CairnError("InvalidAnswer", "the listed chunks do not cover the object")
     return list(equal.values())
+
+
+def _runs(groups: list[list[Json]]) -> list[list[list[Json]]]:
+    """Join adjacent whole chunks into runs of about 4 MiB, which one request can fetch."""
+    runs: list[list[list[Json]]] = []
+    end = None
+    for pieces in groups:
+        first = pieces[0]
+        is_whole = "chunk_length" not in first and "data" not in first
+        if is_whole and first["offset"] == end and end - runs[-1][0][0]["offset"] < cutting.CHUNK_MAX:
+            runs[-1].append(pieces)
+        else:
+            runs.append([pieces])
+        end = first["offset"] + first["length"] if is_whole else None
+    return runs
 
 
 def _offsets(file: IO[bytes]) -> dict[str, int]:
@@ -132,9 +151,8 @@ class Download:
         # The owner has to be able to resume.
         with open(os.open(path, flags, 0o666 if mode is None else mode | 0o600), "r+b") as file:
             file.truncate(size)
-            yield Shared(file)
-            file.flush()
-            os.fsync(file.fileno())
+            yield (new := Shared(file))
+            new.flush()
         if mode is not None:
             path.chmod(mode)
         self._take_over(path)
@@ -158,17 +176,38 @@ class Download:
                 offsets = _offsets(file)
             with self._replacing(etag, listing.size) as new:
 
-                def fill(pieces: list[Json]) -> None:
-                    first = pieces[0]
-                    chunk = _found(new if is_resumed else None, first["offset"], first)
-                    chunk = chunk or _found(old, offsets.get(first["sha256"], int(first["offset"])), first)
-                    self._place(new, etag, pieces, chunk or self._fetch(first))
+                def local(piece: Json) -> bytes | None:
+                    chunk = _found(new if is_resumed else None, piece["offset"], piece)
+                    return chunk or _found(old, offsets.get(piece["sha256"], int(piece["offset"])), piece)
 
-                each(groups, fill)
+                def fill(run: list[list[Json]]) -> None:
+                    firsts = [pieces[0] for pieces in run]
+                    start, end = firsts[0]["offset"], firsts[-1]["offset"] + firsts[-1]["length"]
+                    found = [local(piece) for piece in firsts]
+                    chunks = found if any(found) else self._fetch_run(etag, firsts)
+                    for pieces, chunk in zip(run, chunks, strict=True):
+                        self._place(new, etag, pieces, chunk or self._fetch(pieces[0]))
+                    if start // _FLUSH_STEP != end // _FLUSH_STEP:
+                        new.flush()
+
+                longest = max((piece["length"] for piece in listing.chunks), default=1)
+                each(_runs(groups), fill, min(WORKERS, max(2, _BUFFERED_MAX // longest)))
                 # Windows does not replace an open file.
                 opened.close()
 
-    def _place(self, new: Shared, etag: str, pieces: list[Json], chunk: bytes | None) -> None:
+    def _fetch_run(self, etag: str, run: list[Json]) -> list[memoryview | None]:
+        """Return the verified chunks of a run that one S3 request delivers, which costs the store less."""
+        start, length = run[0]["offset"], sum(piece["length"] for piece in run)
+        content = memoryview(b"")
+        if len(run) > 1 or (length > cutting.CHUNK_MAX and "chunk_length" not in run[0]):
+            # The chunk API is tried next, and its failure is reported.
+            with suppress(CairnError):
+                content = memoryview(self._source.range(etag, start, length, has_alternative=True))
+                self._counter.add(transferred=length)
+        chunks = ((piece, content[piece["offset"] - start :][: piece["length"]]) for piece in run)
+        return [chunk if sha256(chunk) == piece["sha256"] else None for piece, chunk in chunks]
+
+    def _place(self, new: Shared, etag: str, pieces: list[Json], chunk: bytes | memoryview | None) -> None:
         for piece in pieces:
             start, length = piece.get("chunk_offset", 0), piece["length"]
             content = (chunk or b"")[start : start + length]

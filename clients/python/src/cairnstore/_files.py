@@ -12,7 +12,7 @@ from typing import IO
 from ._errors import CairnError
 
 
-def sha256(content: bytes) -> str:
+def sha256(content: bytes | memoryview) -> str:
     return hashlib.sha256(content).hexdigest()
 
 
@@ -28,10 +28,15 @@ class Shared:
             self._file.seek(offset)
             return self._file.read(length)
 
-    def write(self, offset: int, content: bytes) -> None:
+    def write(self, offset: int, content: bytes | memoryview) -> None:
         with self._lock:
             self._file.seek(offset)
             self._file.write(content)
+
+    def flush(self) -> None:
+        """Make the bytes durable that were written so far."""
+        self._file.flush()
+        os.fsync(self._file.fileno())
 
 
 def partial(target: Path, etag: str) -> Path:

@@ -88,8 +88,8 @@ class Object:
         """Return the headers that lease chunks only until this object is made."""
         return {"x-cairn-target": encoded_path(self.path[1:]), "x-cairn-target-size": str(size)}
 
-    def read(self, method: str, headers: dict[str, str]) -> Answer:
-        return self.store.send(method, self.path, {"versionId": self.version_id}, headers)
+    def read(self, method: str, headers: dict[str, str], has_alternative: bool = False) -> Answer:
+        return self.store.send(method, self.path, {"versionId": self.version_id}, headers, b"", has_alternative)
 
     def head(self, headers: dict[str, str] | None = None) -> Answer:
         answer = self.read("HEAD", headers or {"x-amz-checksum-mode": "ENABLED"})
@@ -165,9 +165,10 @@ class Object:
             raise CairnError("InvalidAnswer", "the answer is not that of a rename")
         return answer.headers.get("x-amz-version-id")
 
-    def range(self, etag: str, offset: int, length: int) -> bytes:
+    def range(self, etag: str, offset: int, length: int, has_alternative: bool = False) -> bytes:
         """Read a range, if the object still has this ETag."""
-        answer = self.read("GET", {"range": f"bytes={offset}-{offset + length - 1}", "if-match": f'"{etag}"'})
+        headers = {"range": f"bytes={offset}-{offset + length - 1}", "if-match": f'"{etag}"'}
+        answer = self.read("GET", headers, has_alternative)
         if answer.status == 412:
             raise CairnError("PreconditionFailed", "the object was replaced during the download", 412)
         if len(answer.success().body) != length:

@@ -1,5 +1,6 @@
 """Signs and sends requests, and repeats those that fail on the way."""
 
+import hashlib
 import json
 import os
 import re
@@ -12,12 +13,11 @@ from urllib.parse import quote, unquote, urlencode
 from xml.etree import ElementTree
 
 import urllib3
-from botocore.auth import S3SigV4Auth
-from botocore.awsrequest import AWSRequest
 
 from ._errors import CairnError
 from ._retries import FEW_ATTEMPTS, PASSING, next_pause, requested_pause
 from ._settings import Settings
+from ._sign import signed
 from ._workers import WORKERS
 
 _ANSWER_MAX = 64 << 20
@@ -83,6 +83,19 @@ def encoded_path(path: str) -> str:
         raise CairnError("InvalidArgument", _NOT_UTF8) from error
 
 
+def _read_body(response: urllib3.BaseHTTPResponse) -> bytes:
+    # A body of known length is read without further copies.
+    if response.length_remaining is not None and response.length_remaining <= _ANSWER_MAX:
+        return response.read(decode_content=False)
+    body = bytearray()
+    for piece in response.stream(1 << 20, decode_content=False):
+        body += piece
+        if len(body) > _ANSWER_MAX:
+            response.close()
+            raise CairnError("InvalidAnswer", f"an answer has more than {_ANSWER_MAX} bytes")
+    return bytes(body)
+
+
 def _connect(settings: Settings) -> urllib3.PoolManager:
     options: Json = {"maxsize": WORKERS, "ca_certs": settings.ca_bundle, "retries": False}
     if not settings.proxy:
@@ -106,16 +119,16 @@ class Store:
     as_of: str | None = None
     allow_incomplete: bool = False
     # A process must not use the connections of its parent.
-    _pools: dict[int, urllib3.PoolManager] = field(default_factory=dict, repr=False)
+    _pools: dict[int, urllib3.HTTPConnectionPool] = field(default_factory=dict, repr=False)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Store, (self.settings, self.as_of, self.allow_incomplete)
 
     def _pool(self) -> urllib3.HTTPConnectionPool:
         if os.getpid() not in self._pools:
-            self._pools[os.getpid()] = _connect(self.settings)
-        # The pool manager itself would remove dots from the path, which are part of a key.
-        return self._pools[os.getpid()].connection_from_url(self.settings.endpoint)
+            # The pool manager itself would remove dots from the path, which are part of a key.
+            self._pools[os.getpid()] = _connect(self.settings).connection_from_url(self.settings.endpoint)
+        return self._pools[os.getpid()]
 
     def send(
         self,
@@ -125,8 +138,9 @@ class Store:
         headers: Mapping[str, str] | None = None,
         body: bytes = b"",
         has_alternative: bool = False,
+        sha256: str | None = None,
     ) -> Answer:
-        """Send a request until it gets an answer that another attempt would not change."""
+        """Send a request until it gets an answer that another attempt would not change. `sha256` is the body's."""
         given = {name: value for name, value in (query or {}).items() if value is not None}
         try:
             encoded = urlencode(given, doseq=True, quote_via=quote)
@@ -142,12 +156,14 @@ class Store:
             headers["x-cairn-allow-incomplete"] = "true"
         silence = self.settings.timeout + float(given.get("wait", 0))
         max_attempts = self.settings.max_attempts or (FEW_ATTEMPTS if has_alternative else None)
+        sha256 = sha256 or hashlib.sha256(body).hexdigest()
         start = time.monotonic()
         attempts = 0
         while True:
             attempts += 1
             try:
-                answer = self._once(AWSRequest(method, url, headers, body), silence)
+                own = signed(method, url, headers, sha256, self.settings.keys.current())
+                answer = self._once(method, url, own, body, silence)
                 requested = requested_pause(answer.headers.get("retry-after", ""), time.time())
                 pause = next_pause(attempts, max_attempts, time.monotonic() - start, requested)
                 if answer.status not in PASSING or pause is None:
@@ -158,38 +174,32 @@ class Store:
                     raise
             time.sleep(pause)
 
-    def _once(self, request: Any, silence: float) -> Answer:
+    def _once(self, method: str, url: str, headers: Mapping[str, str], body: bytes, silence: float) -> Answer:
         endpoint = self.settings.endpoint
-        S3SigV4Auth(self.settings.keys.current(), "s3", "us-east-1").add_auth(request)
-        target = request.url.removeprefix(endpoint)
+        target = url.removeprefix(endpoint)
         if self.settings.proxy and endpoint.startswith("http:"):
             # A proxy gets the whole URL, in which urllib3 would resolve the dots of a key.
             target = endpoint + re.sub(r"/\.(?=\.?(/|\?|$))", "/%2E", target)
         try:
             response = self._pool().urlopen(
-                request.method,
+                method,
                 target,
-                body=request.data or None,
-                headers={name: value.encode().decode("latin-1") for name, value in request.headers.items()},
+                body=body or None,
+                headers={name: value.encode().decode("latin-1") for name, value in headers.items()},
                 timeout=silence,
                 redirect=False,
                 assert_same_host=False,
                 preload_content=False,
                 decode_content=False,
             )
-            body = bytearray()
-            for piece in response.stream(1 << 20, decode_content=False):
-                body += piece
-                if len(body) > _ANSWER_MAX:
-                    response.close()
-                    raise CairnError("InvalidAnswer", f"an answer has more than {_ANSWER_MAX} bytes")
+            content = _read_body(response)
             response.release_conn()
         except urllib3.exceptions.HTTPError as error:
             is_untrusted = any(isinstance(cause, ssl.SSLCertVerificationError) for cause in error.args)
             code = "UntrustedCertificate" if is_untrusted else "ConnectionFailed"
             raise CairnError(code, f"{endpoint}: {error}") from error
         headers = {name.lower(): _header_text(value) for name, value in response.headers.items()}
-        return Answer(response.status, headers, bytes(body))
+        return Answer(response.status, headers, content)
 
     def submit(self, path: str, document: Json, query: Query | None = None, headers: Json | None = None) -> Answer:
         headers = {"content-type": "application/json", **(headers or {})}

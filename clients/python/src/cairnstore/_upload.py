@@ -1,7 +1,10 @@
 """Uploads one file."""
 
+import base64
+import hashlib
 import threading
 from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from typing import IO
@@ -24,11 +27,33 @@ PART_CHUNKS = 1_000
 _BASE_CHUNKS_MAX = 100_000
 # For a file up to this length, the search for a base costs too much of what it can save.
 _UNSEARCHED_MAX = 16 << 20
+# One request asks which chunks are missing among so many bytes.
+_BATCH_LENGTH = 8 << 20
 _UNUSABLE_BASE = "its base is not used: the base is absent, encrypted, unreadable or a folder without a final /"
 # The store names first the chunks that the user cannot reach, and then those that it has lost.
 _COMMIT_REPEATS = 2
 # A bad connection causes these refusals, so they only interrupt an upload.
 _CONNECTION_FAULTS = {"BadDigest", "IncompleteBody", "RequestTimeout"}
+
+
+def _batches(chunks: Iterator[bytes]) -> Iterator[list[bytes]]:
+    batch: list[bytes] = []
+    for chunk in chunks:
+        batch.append(chunk)
+        if sum(map(len, batch)) >= _BATCH_LENGTH:
+            yield batch
+            batch = []
+    if batch:
+        yield batch
+
+
+def try_create(target: Object, attributes: Attributes, content: bytes) -> bool:
+    """Store a small content with one request if its key is new. Otherwise, `Upload` has to look at the old object."""
+    headers = attributes.for_new_content({}) | {"if-none-match": "*"}
+    answer = target.store.send("PUT", target.path, None, headers, content)
+    if answer.status in PASSING:
+        raise answer.refusal()
+    return answer.status == 200 and "etag" in answer.headers
 
 
 class Upload:
@@ -47,6 +72,7 @@ class Upload:
         self._lease = target.as_target(self._size)
         self._done_in_chunks = 0
         self._listing = target.listing()
+        self.is_new_key = self._listing.is_absent
         if self._listing.size == self._size and self._listing.unreadable:
             self._heal()
         pieces = self._listing.chunks
@@ -221,8 +247,8 @@ class Upload:
         return etags
 
     def _in_chunks(self) -> None:
-        pieces = self._send_missing()
-        self._add_hash()
+        pieces, md5 = self._send_missing()
+        self._headers = with_hash(self._headers, lambda: md5)
         self._check_unchanged()
         if len(pieces) <= OBJECT_CHUNKS_MAX:
             self._commit(pieces, {})
@@ -257,31 +283,53 @@ class Upload:
         self._file.seek(0)
         return cutting.chunks(self._file)
 
-    def _send_missing(self) -> list[Json]:
-        """Cut the file, and upload the chunks that the account lacks."""
+    def _send_missing(self) -> tuple[list[Json], str]:
+        """Cut the file, and upload the chunks that the account lacks. Return the pieces, and the MD5 in base64."""
         known, lock = {piece["sha256"] for piece in self._reusable.chunks}, threading.Lock()
+        pieces: list[Json] = []
+        md5 = hashlib.md5(usedforsecurity=False)
 
-        def send(chunk: bytes) -> Json:
-            digest = sha256(chunk)
+        def add_to_md5(batch: list[bytes]) -> None:
+            for chunk in batch:
+                md5.update(chunk)
+
+        def count(length: int) -> None:
+            self._counter.add(done=length)
             with lock:
-                is_new = digest not in known
-                known.add(digest)
-            if is_new and self._is_missing(digest):
-                self._put(digest, chunk)
-            self._counter.add(done=len(chunk))
-            with lock:
-                self._done_in_chunks += len(chunk)
-            return {"sha256": digest, "length": len(chunk)}
+                self._done_in_chunks += length
 
-        pieces = each(self._chunks(), send)
-        end = 0
-        for piece in pieces:
-            piece["offset"], end = end, end + piece["length"]
-        return pieces
+        def missing_chunks(hasher: ThreadPoolExecutor) -> Iterator[tuple[str, bytes]]:
+            end = 0
+            hashing = hasher.submit(add_to_md5, [])
+            for batch in _batches(self._chunks()):
+                # The MD5 is the slowest step, and must not fall behind by more than one batch.
+                earlier, hashing = hashing, hasher.submit(add_to_md5, batch)
+                new = {}
+                for chunk in batch:
+                    pieces.append({"sha256": (digest := sha256(chunk)), "offset": end, "length": len(chunk)})
+                    end += len(chunk)
+                    if digest not in known:
+                        new[digest] = chunk
+                known.update(new)
+                missing = self._missing_among(new)
+                count(sum(map(len, batch)) - sum(map(len, missing.values())))
+                yield from missing.items()
+                earlier.result()
 
-    def _is_missing(self, digest: str) -> bool:
-        answer = self._store.submit("/cas/missing", {"chunks": [digest]}, None, self._lease)
-        return bool(answer.success().json()["missing"])
+        def send(missing: tuple[str, bytes]) -> None:
+            self._put(*missing)
+            count(len(missing[1]))
+
+        with ThreadPoolExecutor(1) as hasher:
+            each(missing_chunks(hasher), send)
+        return pieces, base64.b64encode(md5.digest()).decode()
+
+    def _missing_among(self, chunks: dict[str, bytes]) -> dict[str, bytes]:
+        if not chunks:
+            return {}
+        answer = self._store.submit("/cas/missing", {"chunks": list(chunks)}, None, self._lease)
+        missing = set(answer.success().json()["missing"])
+        return {digest: chunk for digest, chunk in chunks.items() if digest in missing}
 
     def _base(self, part: int) -> dict[str, str]:
         """Name the reused object. If it has too many chunks for a base, select those around a part."""
@@ -290,7 +338,7 @@ class Upload:
         return self._reused.as_base(old[first]["offset"]) if old else {}
 
     def _put(self, digest: str, chunk: bytes) -> None:
-        self._store.send("PUT", f"/cas/chunks/{digest}", None, self._lease, chunk).success()
+        self._store.send("PUT", f"/cas/chunks/{digest}", None, self._lease, chunk, sha256=digest).success()
         self._counter.add(transferred=len(chunk))
 
     def _commit(self, pieces: list[Json], query: Query) -> str:

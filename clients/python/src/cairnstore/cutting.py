@@ -11,7 +11,7 @@ CHUNK_MAX = 4 << 20
 _WINDOW = 32
 _BORDER = 1 << 13
 # The arrays for a block fit into the cache of the processor.
-_BLOCK = 64 << 10
+_BLOCK = 128 << 10
 
 
 def _table() -> NDArray[np.uint32]:
@@ -22,28 +22,56 @@ def _table() -> NDArray[np.uint32]:
 
 
 _TABLE = _table()
+# The hashes of two bytes, indexed by their value in little-endian order.
+_OF_PAIR = (np.tile(_TABLE, 256) << np.uint32(1)) + np.repeat(_TABLE, 256)
 
 
-def _first_length(ahead: memoryview) -> int:
-    content = np.frombuffer(ahead, np.uint8)
-    for end in range(CHUNK_MIN, len(content), _BLOCK):
-        hashes = _TABLE.take(content[end - _WINDOW : end + _BLOCK - 1])
-        # Each step doubles the number of bytes that a hash covers.
-        for width in (1, 2, 4, 8, 16):
-            hashes = (hashes[:-width] << np.uint32(width)) + hashes[width:]
-        if hashes.min() < _BORDER:
-            return end + int((hashes < _BORDER).argmax())
-    return len(content)
+def _first_border(window: bytes) -> int | None:
+    """Return the first length above `_WINDOW` at which a chunk can end. The window has an even length.
+
+    Only the hashes after each pair of bytes are computed, which halves the work. Such a hash without its last byte is
+    twice the hash before it, so it reveals the few candidates in between.
+    """
+    pairs = np.frombuffer(window, "<u2").astype(np.intp)
+    hashes = _OF_PAIR.take(pairs, mode="wrap")
+    # Each step doubles the number of pairs that a hash covers.
+    for width in (1, 2, 4, 8):
+        shifted = hashes[:-width] << np.uint32(2 * width)
+        shifted += hashes[width:]
+        hashes = shifted
+    pairs >>= 8
+    seconds = _TABLE.take(pairs[_WINDOW // 2 :], mode="wrap")
+    doubled = np.subtract(hashes[1:], seconds, out=seconds)
+    if min(hashes.min(), doubled.min()) >= 2 * _BORDER:
+        return None
+    for pair in np.flatnonzero(np.minimum(hashes[1:], doubled) < 2 * _BORDER).tolist():
+        at = _WINDOW + 2 * pair
+        if (2 * int(hashes[pair]) + int(_TABLE[window[at]])) % 2**32 < _BORDER:
+            return int(at + 1)
+        if hashes[pair + 1] < _BORDER:
+            return int(at + 2)
+    return None
+
+
+def _read(content: IO[bytes], length: int) -> bytes:
+    block = content.read(length)
+    while len(block) < length and (more := content.read(length - len(block))):
+        block += more
+    return block
 
 
 def chunks(content: IO[bytes]) -> Iterator[bytes]:
     """Yield the chunks of the rest of a binary file."""
-    ahead = memoryview(b"")
-    while True:
-        while len(ahead) < CHUNK_MAX and (more := content.read(2 * CHUNK_MAX)):
-            ahead = memoryview(b"".join([ahead, more]))
-        if not ahead:
-            return
-        length = _first_length(ahead[:CHUNK_MAX])
-        yield bytes(ahead[:length])
-        ahead = ahead[length:]
+    rest = b""
+    while start := rest + _read(content, CHUNK_MIN - 1 - len(rest)):
+        blocks, length, rest = [start], len(start), b""
+        while block := _read(content, min(_BLOCK, CHUNK_MAX - length)):
+            # A border after the padding lies beyond the block, and so cuts nothing off.
+            border = _first_border(b"".join([blocks[-1][-_WINDOW:], block, bytes(len(block) % 2)]))
+            if border:
+                blocks.append(block[: border - _WINDOW])
+                rest = block[border - _WINDOW :]
+                break
+            blocks.append(block)
+            length += len(block)
+        yield b"".join(blocks)

@@ -32,7 +32,9 @@ from ._objects import Object
 from ._progress import Counter
 from ._store import Json
 from ._tree import TreeEntry
-from ._upload import Upload
+from ._upload import Upload, try_create
+from ._workers import each
+from .cutting import CHUNK_MIN
 
 _ERRNO_OF_STATUS = {403: errno.EACCES, 404: errno.ENOENT}
 _ERRNO_OF_CODE = {"BucketAlreadyExists": errno.EEXIST, "BucketNotEmpty": errno.ENOTEMPTY, "KeyExists": errno.EEXIST}
@@ -171,6 +173,7 @@ class CairnFileSystem(AbstractFileSystem):
         self.client = client.as_of(as_of, allow_incomplete=allow_incomplete) if as_of else client
         self._store = self.client._store
         self._noticed: set[str] = set()
+        self._expects_new_keys = True
 
     def _object(self, path: str, version_id: str | None = None) -> Object:
         return _tree.object_at(self._store, self._strip_protocol(path), version_id)
@@ -500,7 +503,24 @@ class CairnFileSystem(AbstractFileSystem):
             raise _os_error(errno.EISDIR, path)
         with _as_os_errors(path):
             counter = self._counter(callback, os.fstat(file.fileno()).st_size)
-            Upload(file, self._object(path), attributes, counter, is_exclusive).run()
+            upload = Upload(file, self._object(path), attributes, counter, is_exclusive)
+            self._expects_new_keys = upload.is_new_key
+            upload.run()
+
+    def _try_create(self, content: bytes, path: str, attributes: Attributes) -> bool:
+        # A program that overwrites its files would send each content twice.
+        if len(content) > CHUNK_MIN or not self._expects_new_keys or "/" not in path:
+            return False
+        with _as_os_errors(path):
+            return try_create(self._object(path), attributes, content)
+
+    def pipe(self, path: Any, value: bytes | None = None, **options: Any) -> None:
+        """Write the files of a dictionary concurrently."""
+        if not isinstance(path, dict):
+            super().pipe(path, value, **options)
+            return
+        contents = {self._strip_protocol(name): content for name, content in path.items()}
+        each(contents, lambda name: self.pipe_file(name, contents[name], **options))
 
     def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **options: Any) -> None:
         with self.open(path, "xb" if _is_exclusive(mode) else "wb", **options) as file:
@@ -693,6 +713,7 @@ class CairnFileSystem(AbstractFileSystem):
             if mode == "xb" and self._file(path):
                 raise _os_error(errno.EEXIST, path)
         file = CairnFile(self, path, "wb", block_size, autocommit)
+        file._try_create = lambda content: self._try_create(content, path, attributes)
         file._store_content = lambda spool: self._upload(spool, path, attributes, mode == "xb", None)
         return file
 
@@ -712,6 +733,7 @@ class CairnFile(AbstractBufferedFile):
     """A reader sees one version or gets an error. A writer fills a temporary file, which is uploaded at the end."""
 
     _store_content: Callable[[IO[bytes]], None]
+    _try_create: Callable[[bytes], bool]
     _spool: IO[bytes] | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -729,6 +751,8 @@ class CairnFile(AbstractBufferedFile):
         return bytes(self.fs._read(self.details, [slice(start, end)])[0])
 
     def _upload_chunk(self, final: bool = False) -> bool:
+        if final and self.autocommit and not self._spool and self._try_create(self.buffer.getvalue()):
+            return True
         self._spool = self._spool or tempfile.TemporaryFile()  # noqa: SIM115
         self._spool.write(self.buffer.getvalue())
         if final and self.autocommit:
