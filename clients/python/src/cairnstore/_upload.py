@@ -298,12 +298,13 @@ class Upload:
             with lock:
                 self._done_in_chunks += length
 
-        def missing_chunks(hasher: ThreadPoolExecutor) -> Iterator[tuple[str, bytes]]:
+        def missing_chunks(pool: ThreadPoolExecutor) -> Iterator[tuple[str, bytes]]:
             end = 0
-            hashing = hasher.submit(add_to_md5, [])
-            for batch in _batches(self._chunks()):
-                # The MD5 is the slowest step, and must not fall behind by more than one batch.
-                earlier, hashing = hashing, hasher.submit(add_to_md5, batch)
+            batches = _batches(self._chunks())
+            batch = next(batches, None)
+            while batch:
+                # The cutting and the MD5 are the slowest steps, so each has a thread.
+                following, hashing = pool.submit(next, batches, None), pool.submit(add_to_md5, batch)
                 new = {}
                 for chunk in batch:
                     pieces.append({"sha256": (digest := sha256(chunk)), "offset": end, "length": len(chunk)})
@@ -314,14 +315,15 @@ class Upload:
                 missing = self._missing_among(new)
                 count(sum(map(len, batch)) - sum(map(len, missing.values())))
                 yield from missing.items()
-                earlier.result()
+                hashing.result()
+                batch = following.result()
 
         def send(missing: tuple[str, bytes]) -> None:
             self._put(*missing)
             count(len(missing[1]))
 
-        with ThreadPoolExecutor(1) as hasher:
-            each(missing_chunks(hasher), send)
+        with ThreadPoolExecutor(2) as pool:
+            each(missing_chunks(pool), send)
         return pieces, base64.b64encode(md5.digest()).decode()
 
     def _missing_among(self, chunks: dict[str, bytes]) -> dict[str, bytes]:
