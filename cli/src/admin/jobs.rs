@@ -84,7 +84,7 @@ fn find(client: &Client, name: &str) -> Result<Job, Fatal> {
 }
 
 fn steer(client: &Client, route: SteerJob) -> Result<(), Fatal> {
-    let job = client.request(route)?;
+    let job = waiting::wait_for_stop(client, client.request(route)?);
     console::report(&job, |job| console::line(text::line(job)));
     Ok(())
 }

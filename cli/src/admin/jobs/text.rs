@@ -78,6 +78,8 @@ pub(super) fn line(job: &Job) -> String {
     if let Some(problem) = &job.problem {
         line.push('\t');
         line.push_str(&printable(problem));
+    } else if job.undercounted {
+        line.push_str("\tthe job was interrupted, and may have changed more");
     }
     line
 }

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use cairn_api::jobs::Job;
+use cairn_api::states::JobState;
 
 use super::find;
 use crate::client::Client;
@@ -15,6 +16,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// A log gets a line of progress after this many looks.
 pub(super) const LOGGED_EVERY: u32 = 10;
+/// How often a paused or cancelled job is looked at until it has stopped.
+const STOP_LOOKS: u32 = 60;
 /// How often in a row the server may fail to respond before a job is no longer followed.
 const MISSES_MAX: u32 = 120;
 
@@ -30,11 +33,33 @@ pub(crate) fn wait(
 ) -> Result<Job, Fatal> {
     poll(|| {
         let job = find(client, name)?;
-        Ok(match job.ended {
-            Some(_) => ControlFlow::Break(job),
-            None => ControlFlow::Continue(format!("{name}: {}", progress(&job))),
+        Ok(if job.ended.is_some() && !is_stopping(&job) {
+            ControlFlow::Break(job)
+        } else {
+            ControlFlow::Continue(format!("{name}: {}", progress(&job)))
         })
     })
+}
+
+/// Returns whether a gateway still works on a paused or cancelled job, whose counts are therefore not final.
+fn is_stopping(job: &Job) -> bool {
+    job.status == JobState::Pausing || (job.status == JobState::Cancelled && job.gateway.is_some())
+}
+
+/// Waits briefly for the final counts of a job that was just paused or cancelled. A job that takes longer says so itself.
+pub(super) fn wait_for_stop(client: &Client, mut job: Job) -> Job {
+    for _ in 0..STOP_LOOKS {
+        if !is_stopping(&job) {
+            break;
+        }
+        std::thread::sleep(FIRST_PAUSE);
+        // The change has succeeded, also for a caller who may not read the job.
+        let Ok(current) = find(client, &job.name) else {
+            break;
+        };
+        job = current;
+    }
+    job
 }
 
 /// As [`wait`], for background work that has no job of its own. `look` returns the result, or else the progress.

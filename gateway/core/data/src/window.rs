@@ -155,7 +155,7 @@ impl Window {
         }
     }
 
-    /// Starts no items after the time of [`Admission::Until`], even if an earlier item is still running.
+    /// Ends the time of [`Admission::Until`] now, and starts no further item even if an earlier item is still running.
     pub fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
     }
@@ -193,14 +193,17 @@ impl Window {
                 has_failed |= is_failure(&finished.1);
                 store(&mut results, finished);
             }
-            if matches!(admission, Admission::Until(end) if index > 0 && self.clock.monotonic() >= end)
+            if let Admission::Until(end) = admission
+                && index > 0
             {
                 if self.is_closed.load(Ordering::Relaxed) {
                     break;
                 }
-                let awaited = awaited.get_or_insert(0..index);
-                let rest = results.iter().take(awaited.end).skip(awaited.start);
-                awaited.start += rest.take_while(|result| result.is_some()).count();
+                if self.clock.monotonic() >= end {
+                    let awaited = awaited.get_or_insert(0..index);
+                    let rest = results.iter().take(awaited.end).skip(awaited.start);
+                    awaited.start += rest.take_while(|result| result.is_some()).count();
+                }
             }
             if has_failed || awaited.as_ref().is_some_and(Range::is_empty) {
                 break;

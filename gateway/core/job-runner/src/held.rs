@@ -136,7 +136,7 @@ impl Held<'_> {
             // This is no failed step: some kinds give up after a few of those.
             let earlier = self.progress.problem.replace(error.to_string());
             let goes_on = self.store_progress(wire::StepJob::default()).await;
-            self.service.clock.sleep(tuning::JOBS_EVERY).await;
+            self.is_steered_within(tuning::JOBS_EVERY).await;
             self.progress.problem = earlier;
             return Ok(goes_on);
         }
@@ -172,7 +172,7 @@ impl Held<'_> {
         self.progress.waits_for = Some(rival.name);
         let holds = self.store_progress(waiting).await;
         if holds {
-            self.service.clock.sleep(tuning::JOB_LOOKS).await;
+            self.is_steered_within(tuning::JOB_LOOKS).await;
         }
         Ok(holds)
     }
@@ -259,6 +259,7 @@ impl Held<'_> {
         let step = origin::follow(&cause, self.kind.step(&work));
         let mut step = pin!(self.lease.follow(step));
         let mut grace_end: Option<Duration> = None;
+        let mut keeps_counts = self.kind.keeps_counts_when_dropped();
         let mut activity = Activity::new(clock.monotonic());
         loop {
             let grace = async move {
@@ -272,10 +273,10 @@ impl Held<'_> {
                 done = &mut step => return Ok(Some(done?)),
                 Some(saving) = received.recv() => Some(saving),
                 () = grace => return Ok(None),
-                is_steered = self.is_steered_at_next_look() => {
+                is_steered = self.is_steered_within(tuning::JOB_LOOKS) => {
                     if is_steered {
                         // Storing would release the job, so the heartbeats continue only after a resume.
-                        grace_end = grace_end.or_else(|| Some(self.ask_step_to_end(shared)));
+                        grace_end = grace_end.or_else(|| Some(self.ask_step_to_end(shared, keeps_counts)));
                         continue;
                     }
                     None
@@ -284,6 +285,8 @@ impl Held<'_> {
             let finished = lock(&shared.finished).clone();
             let (interim, stored) = saving.unzip();
             if let Some(interim) = interim {
+                // A step that saves its counts has no end to wait for.
+                keeps_counts = true;
                 self.metrics.add(&progress.add_interim(interim));
                 if self.is_steered().await {
                     return Ok(None);
@@ -315,10 +318,10 @@ impl Held<'_> {
     }
 
     /// Asks the step of a paused or cancelled job to end. Returns when the step is dropped, by the monotonic clock.
-    fn ask_step_to_end(&self, shared: &SharedWork) -> Duration {
+    fn ask_step_to_end(&self, shared: &SharedWork, keeps_counts: bool) -> Duration {
         shared.pace.stop();
         shared.window.close();
-        let grace = if self.kind.keeps_counts_when_dropped() {
+        let grace = if keeps_counts {
             tuning::JOB_GRACE
         } else {
             tuning::JOB_LONG_GRACE
@@ -355,10 +358,20 @@ impl Held<'_> {
         matches!(row, Ok(Some(job)) if job.state() != JobState::Active)
     }
 
-    /// Waits for the time between two looks at the row, and returns whether the job was paused or cancelled.
-    async fn is_steered_at_next_look(&self) -> bool {
-        self.service.clock.sleep(tuning::JOB_LOOKS).await;
-        self.is_steered().await
+    /// Waits for at most `time`. Returns true as soon as the job is paused or cancelled.
+    async fn is_steered_within(&self, time: Duration) -> bool {
+        let clock = &self.service.clock;
+        let end = clock.monotonic() + time;
+        loop {
+            let left = end.saturating_sub(clock.monotonic());
+            if left.is_zero() {
+                return false;
+            }
+            clock.sleep(left.min(tuning::JOB_STEERING_CHECKS)).await;
+            if self.is_steered().await {
+                return true;
+            }
+        }
     }
 
     /// Returns for whom the job acts now, and which access keys count from now on.
@@ -525,7 +538,7 @@ impl Held<'_> {
         // Each write is a heartbeat, and notices a pause or a cancellation.
         while !left.is_zero() {
             let part = left.min(tuning::JOB_LOOKS);
-            self.service.clock.sleep(part).await;
+            self.is_steered_within(part).await;
             left = left.saturating_sub(part);
             if !self.store_progress(wire::StepJob::default()).await {
                 return false;

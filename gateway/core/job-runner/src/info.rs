@@ -29,6 +29,11 @@ pub(super) fn status_of(job: &wire::Job) -> JobState {
     }
 }
 
+/// Returns whether the last step of a cancelled job is still running, so that the counts are not final.
+fn is_cancelling(job: &wire::Job) -> bool {
+    job.state() == wire::JobState::Cancelled && job.session != 0
+}
+
 /// Returns the problem of a job whose gateway has promised to report, and has not done so.
 fn silence(job: &wire::Job, progress: &Progress, now_ms: u64) -> Option<String> {
     let heartbeat = progress.heartbeat?;
@@ -86,7 +91,7 @@ pub(super) fn describe(
     now_ms: u64,
 ) -> Result<Job, S3Error> {
     let mut progress: Progress = progress::read(&job.progress)?;
-    if progress.is_interim && job.session == 0 {
+    if (progress.is_interim && job.session == 0) || is_cancelling(&job) {
         progress.lose_step();
     }
     let shown = progress.shown();
@@ -111,7 +116,7 @@ pub(super) fn describe(
         (JobState::Waiting, Some(rival)) => Some(format!(
             "it waits for the job {rival}, which writes the same keys"
         )),
-        (JobState::Cancelled, _) if job.session != 0 => {
+        _ if is_cancelling(&job) => {
             Some("its last step has not stopped yet, and may change more objects".to_owned())
         }
         _ if is_outdated => None,

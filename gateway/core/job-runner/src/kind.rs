@@ -398,10 +398,16 @@ impl Work<'_> {
         lock(&self.shared.finished).add(tally, repetition);
     }
 
+    /// Returns whether the runner has asked the step to end, because the job was paused or cancelled.
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.shared.pace.is_stopped()
+    }
+
     /// Returns whether the runner has noticed that the job is cancelled.
     #[boxed]
     pub async fn is_cancelled(&self) -> bool {
-        self.shared.pace.is_stopped()
+        self.is_stopping()
             && matches!(rows::one(self.service, self.name).await, Ok(Some(job)) if job.state() == JobState::Cancelled)
     }
 
@@ -433,7 +439,8 @@ impl Work<'_> {
             && self.dry_run.is_none_or(DryRun::goes_on)
     }
 
-    /// Waits for a time that does not count as work, and returns whether the step has time for more.
+    /// Waits for a time that does not count as work, and returns whether the step has time for more. A step that
+    /// [is stopping](Work::is_stopping) does not wait.
     #[boxed]
     pub async fn goes_on_after(&self, wait: Duration) -> bool {
         accesses::hand_over().await;

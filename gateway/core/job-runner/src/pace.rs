@@ -41,7 +41,7 @@ impl Pace {
         }
     }
 
-    /// Ends the pauses that the share demands, so that a step whose time is over returns at once.
+    /// Ends the time of the step and its pauses, so that the step returns after its current piece of work.
     pub(super) fn stop(&self) {
         self.is_stopped.send_replace(true);
     }
@@ -58,16 +58,20 @@ impl Pace {
         let pause = pause(share, now.saturating_sub(self.resumed()));
         let pause = self.due_now(pause);
         if !pause.is_zero() {
-            let mut is_stopped = self.is_stopped.subscribe();
-            tokio::select! {
-                biased;
-                () = clock.sleep(pause) => {}
-                _ = is_stopped.wait_for(|is_stopped| *is_stopped) => {}
-            }
+            self.sleep_unless_stopped(pause, clock).await;
         }
         let now = clock.monotonic();
         *lock(&self.resumed) = now;
         self.has_time(now)
+    }
+
+    async fn sleep_unless_stopped(&self, time: Duration, clock: &dyn Clock) {
+        let mut is_stopped = self.is_stopped.subscribe();
+        tokio::select! {
+            biased;
+            () = clock.sleep(time) => {}
+            _ = is_stopped.wait_for(|is_stopped| *is_stopped) => {}
+        }
     }
 
     /// Defers a long pause. A step that cannot end takes the pause after its next piece of work.
@@ -89,13 +93,13 @@ impl Pace {
     }
 
     fn has_time(&self, now: Duration) -> bool {
-        now < self.end && lock(&self.deferred).is_none()
+        now < self.end && !self.is_stopped() && lock(&self.deferred).is_none()
     }
 
     /// Waits for something else than the share. This time does not count as work. Returns whether the step has time for
     /// more.
     pub(super) async fn wait(&self, time: Duration, clock: &dyn Clock) -> bool {
-        clock.sleep(time).await;
+        self.sleep_unless_stopped(time, clock).await;
         *lock(&self.resumed) += time;
         if let Some(deferred) = lock(&self.deferred).as_mut() {
             *deferred = deferred.saturating_sub(time);

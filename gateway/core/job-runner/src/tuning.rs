@@ -11,10 +11,13 @@ pub(crate) const JOB_STEP: Duration = Duration::from_secs(2);
 /// How much longer the window of a repeated step starts items. The interrupted step may have finished many items behind
 /// its cursor, and only a repeated step counts those as processed.
 pub(crate) const JOB_REPEAT_EXTRA: Duration = Duration::from_secs(8);
-/// How often a gateway stores the progress of a job during a long step or a wait, and looks whether the job was paused or cancelled.
+/// How often a gateway stores the progress of a job during a long step or a wait.
 pub(crate) const JOB_LOOKS: Duration = Duration::from_secs(3);
+/// How often a gateway looks whether a job that it holds was paused or cancelled. Any gateway can take that request, so only
+/// the row tells.
+pub(crate) const JOB_STEERING_CHECKS: Duration = Duration::from_millis(200);
 /// How long the items of a paused or cancelled job have to finish before they are dropped.
-pub(crate) const JOB_GRACE: Duration = Duration::from_secs(2);
+pub(crate) const JOB_GRACE: Duration = Duration::from_millis(500);
 /// The same for a kind whose counts are lost when its step is dropped.
 pub(crate) const JOB_LONG_GRACE: Duration = Duration::from_secs(60);
 /// After this time without a finished item, a job says so. Its transfers can need minutes to time out.

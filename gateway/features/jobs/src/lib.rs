@@ -11,6 +11,8 @@ mod lifecycle;
 mod notifications;
 mod recoding;
 mod rewriter;
+#[cfg(test)]
+mod steering_tests;
 mod tuning;
 
 use std::sync::Arc;

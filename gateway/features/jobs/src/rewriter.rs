@@ -196,7 +196,7 @@ impl<'a> ChunkRewriter<'a> {
     /// Pauses as the share of the job and the rate demand. Returns whether the step has time for more.
     pub(crate) async fn goes_on(&self) -> bool {
         let mut has_time = self.work.goes_on().await;
-        while self.is_far_ahead() {
+        while self.is_far_ahead() && !self.work.is_stopping() {
             has_time = self.work.goes_on_after(ASK_EVERY).await;
             self.ask_again().await;
         }

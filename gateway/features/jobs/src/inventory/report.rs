@@ -286,8 +286,9 @@ impl Report {
                 key,
                 version: hex::encode(&page.next_version),
             });
-            // A file is written in one step, however long this takes. Before its first row, there is none yet.
-            if !work.goes_on().await && rows == 0 {
+            // A file is written in one step, however long this takes, and only a pause of the job cuts it short. Before its
+            // first row, there is none yet.
+            if !work.goes_on().await && (rows == 0 || work.is_stopping()) {
                 break;
             }
         }
