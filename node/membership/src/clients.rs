@@ -136,9 +136,8 @@ impl ShardRoutes for DiskClients {
             members, network, ..
         } = &self.peers;
         match members.holder(disk) {
-            Some(holder) if holder == members.me() || network.is_on_this_machine(holder) => {
-                Distance::Machine
-            }
+            Some(holder) if holder == members.me() => Distance::Process,
+            Some(holder) if network.is_on_this_machine(holder) => Distance::Machine,
             Some(holder) if members.shares_zone(holder) => Distance::Zone,
             _ => Distance::Far,
         }

@@ -24,7 +24,9 @@ pub struct DiskRoute {
 /// How far a disk is from this process, from the nearest to the farthest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Distance {
-    /// It is on the same machine.
+    /// It belongs to this process, so its cells are neither encrypted nor sent.
+    Process,
+    /// It belongs to another process on the same machine.
     Machine,
     /// It is on another machine of the same zone.
     Zone,

@@ -251,7 +251,8 @@ impl ChunkReader {
     /// `stripes` stripes, or more if they are short, because every step wakes a thread for each disk that it asks.
     pub(crate) fn piece_end(&self, start: u64, stripes: u64) -> u64 {
         let stripe_len = self.row.coding.stripe_len();
-        let stripes = stripes.max(stripes * limits::DATA_FRAME_LEN / stripe_len);
+        let most = tuning::SHARD_STEP_LEN_MAX / u64::from(self.row.coding.cell());
+        let stripes = stripes.max((stripes * limits::DATA_FRAME_LEN / stripe_len).min(most));
         if self.row.is_compressed() {
             // A frame that two steps share would be decompressed twice.
             let frame = limits::COMPRESSION_FRAME_LEN;

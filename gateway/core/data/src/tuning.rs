@@ -99,6 +99,9 @@ pub(crate) const CHUNK_ROWS_AHEAD: usize = 64;
 pub(crate) const READ_STRIPES: u64 = 2;
 /// The same for readers of long ranges from their second step on, as far as the memory allows.
 pub(crate) const READ_STRIPES_FAR: u64 = 4 * READ_STRIPES;
+/// Steps of short stripes grow up to this many bytes of one shard. A storage node passes a longer read to another thread
+/// even if it is cached, which costs a download a fifth more CPU time.
+pub(crate) const SHARD_STEP_LEN_MAX: u64 = limits::MIB;
 /// Chunks of which a gateway remembers that their cell tables are proven. They take 3 MiB.
 pub(crate) const PROVEN_TABLES: usize = 1 << 16;
 /// The most memory for cell tables. It is enough for those of 3 TiB.

@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cairn_model::{Coding, limits};
+use cairn_world::PooledBuf;
 
 use crate::cell_table::CellTable;
 use crate::codec::{Codec, CodecError};
@@ -318,9 +319,10 @@ impl StripeDecoder {
         shards: &[u8],
         len: usize,
     ) -> Result<Vec<(u8, Bytes)>, DecodeError> {
-        let mut buffer = BytesMut::zeroed(len * shards.len());
+        let mut buffer = PooledBuf::with_capacity(len * shards.len());
+        let cells = buffer.extend_unfilled(len * shards.len());
         let mut places: Vec<(u8, &mut [u8])> = (shards.iter().copied())
-            .zip(buffer.chunks_exact_mut(len))
+            .zip(cells.chunks_exact_mut(len))
             .collect();
         self.codec.reconstruct(inputs, &mut places)?;
         let mut cells = buffer.freeze();

@@ -1,10 +1,13 @@
 //! Chooses the shards of the first wave: as few as the range needs, and the nearest ones.
 //!
-//! Any k shards give whole stripes. Decoding costs less than moving a cell from another machine, so a near parity shard
-//! replaces a distant data shard. It does not if that would read more bytes, as for a range within one cell.
+//! Any k shards give whole stripes. Decoding costs less than moving a cell from another process, so a near parity shard
+//! replaces a distant data shard. It does not if that would read many more bytes, as for a range within one cell.
 
 use cairn_erasure::{RangePlan, ShardSet};
-use cairn_rpc::Distance;
+use cairn_rpc::{Distance, ReadHint};
+
+/// From this number of stripes on, the unwanted cells at both ends of a download cost less than distant shards.
+const LONG_DOWNLOAD_STRIPES: u64 = 6;
 
 /// What a reader expects of a shard, from the best to the worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +42,12 @@ pub(super) enum Choice {
 
 impl Choice {
     /// Chooses among all shards of a chunk, of which `data` are data shards.
-    pub(super) fn new(plan: &RangePlan, data: usize, mut shards: Vec<Candidate>) -> Self {
+    pub(super) fn new(
+        plan: &RangePlan,
+        hint: ReadHint,
+        data: usize,
+        mut shards: Vec<Candidate>,
+    ) -> Self {
         let (mut holders, mut is_whole) = (Condition::Good, true);
         for candidate in shards.iter().take(data) {
             let stripes = plan.stripes_of(candidate.shard);
@@ -53,9 +61,13 @@ impl Choice {
         let best = shards
             .last()
             .map_or(Condition::Missing, |last| last.condition);
+        // The first step of a download must ask the same disks as later steps, because those disks read ahead.
+        let stripes = plan.stripes().end - plan.stripes().start + u64::from(hint.ahead);
+        let has_parity = shards.iter().any(|one| usize::from(one.shard) >= data);
+        let is_long_and_nearer = stripes >= LONG_DOWNLOAD_STRIPES && has_parity;
         if best >= Condition::Down && holders >= Condition::Down {
             Self::All
-        } else if is_whole || best < holders {
+        } else if is_whole || is_long_and_nearer || best < holders {
             Self::Stripes(shards.iter().map(|candidate| candidate.shard).collect())
         } else {
             Self::Holders
@@ -75,8 +87,12 @@ mod tests {
     /// A range in the cell of shard 1.
     const SHORT: Range<u64> = 70_000..70_001;
 
-    /// Each letter is a shard: good on this `m`achine, in this `z`one or `f`ar; `s`low, `d`own or missing (`-`).
     fn choose(data: u8, shards: &str, range: Range<u64>) -> Choice {
+        choose_step(data, shards, range, 0)
+    }
+
+    /// Each letter is a shard: good in this `p`rocess, on this `m`achine, in this `z`one or `f`ar; `s`low, `d`own or missing (`-`).
+    fn choose_step(data: u8, shards: &str, range: Range<u64>, ahead: u32) -> Choice {
         let coding = Coding::new(data, shards.len() as u8 - data).unwrap();
         let candidate = |(shard, letter)| Candidate {
             shard,
@@ -89,11 +105,13 @@ mod tests {
             distance: match letter {
                 'f' => Distance::Far,
                 'z' => Distance::Zone,
+                'p' => Distance::Process,
                 _ => Distance::Machine,
             },
         };
         let shards = (0..).zip(shards.chars()).map(candidate).collect();
-        Choice::new(&RangePlan::new(coding, 1 << 24, range), data.into(), shards)
+        let plan = RangePlan::new(coding, 1 << 24, range);
+        Choice::new(&plan, ReadHint { ahead }, data.into(), shards)
     }
 
     fn stripes(shards: &[u8]) -> Choice {
@@ -106,6 +124,15 @@ mod tests {
         assert_eq!(choose(4, "mmmmmm", WHOLE), stripes(&[0, 1, 2, 3]));
         assert_eq!(choose(4, "ffzzfm", WHOLE), stripes(&[0, 2, 3, 5]));
         assert_eq!(choose(4, "zzmzmm", WHOLE), stripes(&[0, 2, 4, 5]));
+        assert_eq!(choose(4, "mmmmpp", WHOLE), stripes(&[0, 1, 4, 5]));
+    }
+
+    #[test]
+    fn a_long_download_asks_the_same_shards_from_its_first_step_on() {
+        let first_step = |shards| choose_step(4, shards, 70_000..1 << 19, 30);
+        assert_eq!(first_step("ffffmm"), choose(4, "ffffmm", WHOLE));
+        assert_eq!(first_step("mmffff"), Choice::Holders);
+        assert_eq!(first_step("ffff-d"), Choice::Holders);
     }
 
     #[test]

@@ -143,7 +143,7 @@ impl<'a> Waves<'a> {
         let slow = slow_shards(&backlogs, data);
         let candidates = (0..).zip(&self.slots);
         let candidates = candidates.map(|(shard, slot)| self.candidate(shard, slot, slow));
-        let choice = Choice::new(plan, data, candidates.collect());
+        let choice = Choice::new(plan, hint, data, candidates.collect());
         if choice == Choice::All {
             self.send_next(plan);
             return Ok(());

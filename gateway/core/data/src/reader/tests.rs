@@ -358,7 +358,7 @@ async fn readers_of_long_ranges_take_long_steps_while_the_memory_lasts() {
         assert!(sent.concat() == body);
         rig.disks.reads().0 - before
     };
-    assert_eq!(steps().await, 3, "512 KiB, 2 MiB and the rest");
+    assert_eq!(steps().await, 4, "512 KiB, twice 1 MiB and the rest");
     let places = &rig.path.reading_far_ahead;
     let all = u32::try_from(places.available_permits()).unwrap();
     let others = places.try_acquire_many(all).unwrap();
