@@ -32,7 +32,7 @@ use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::{Clock, Entropy, TaskBoard, buggify, lock};
 use futures_util::FutureExt as _;
-use tokio::sync::{Notify, OnceCell, oneshot};
+use tokio::sync::{Notify, OnceCell, oneshot, watch};
 
 use self::unstoppable::Unstoppable;
 use crate::metadata::{Backoff, CommitError, Metadata};
@@ -307,6 +307,10 @@ impl Entered {
         let mut unknown = false;
         for attempt in 1..=tuning::RESOLVE_ATTEMPTS {
             let sent = self.send(operation, &command).await;
+            if sent.as_ref().is_ok_and(|reply| !reply.position.is_empty()) {
+                // An error means that no task follows the change log.
+                self.sessions.logged.send(()).ok();
+            }
             match sent {
                 Err(CommitError::Unknown | CommitError::RetryUpload)
                     if planted(Bug::CommitRetriedInNewSession) =>
@@ -438,6 +442,7 @@ pub struct Sessions {
     ending: tokio::sync::Mutex<()>,
     idle: Notify,
     ended: Notify,
+    logged: watch::Sender<()>,
     origins: Origins,
     gate: OnceLock<Weak<dyn WriteGate>>,
 }
@@ -460,8 +465,15 @@ impl Sessions {
             ending: tokio::sync::Mutex::default(),
             idle: Notify::new(),
             ended: Notify::new(),
+            logged: watch::Sender::new(()),
             gate: OnceLock::new(),
         }
+    }
+
+    /// Returns a receiver that is signalled whenever a command of this gateway has added to the change log.
+    #[must_use]
+    pub fn logged_changes(&self) -> watch::Receiver<()> {
+        self.logged.subscribe()
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {

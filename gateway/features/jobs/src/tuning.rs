@@ -4,6 +4,8 @@ use std::time::Duration;
 
 /// The time between two looks for events that a target is notified of.
 pub(crate) const NOTIFY_EVERY: Duration = Duration::from_millis(500);
+/// The shortest time between two looks that changes of the same gateway cause. A busy store is thus still read in pages.
+pub(crate) const NOTIFY_SPACING: Duration = Duration::from_millis(20);
 /// The time between two looks whether another gateway still delivers the events of a target.
 pub(crate) const NOTIFY_STANDBY: Duration = Duration::from_secs(5);
 /// The pause after the change log could not be read.

@@ -157,6 +157,24 @@ async fn a_webhook_gets_the_events_that_the_rules_of_a_bucket_select() {
 }
 
 #[tokio::test]
+async fn an_event_does_not_wait_for_the_next_look_at_the_log() {
+    let hook = Hook::open().await;
+    let site = hook.site(&queue(TARGET, "ObjectCreated:*")).await;
+    keep(&site);
+    // Together, these pauses are shorter than the interval of the looks.
+    for (count, key) in [(1, "a"), (2, "b"), (3, "c")] {
+        put(&site, key).await;
+        for round in 0.. {
+            if hook.events().len() == count {
+                break;
+            }
+            assert!(round < 5_000, "the event of {key} has not arrived");
+            pass(&site, Duration::from_micros(30)).await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn events_wait_for_a_target_that_is_down() {
     let hook = Hook::open().await;
     let site = hook.site(&queue(TARGET, "ObjectCreated:*")).await;

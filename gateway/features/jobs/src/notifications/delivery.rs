@@ -1,7 +1,7 @@
 //! Delivers the events of one target.
 //!
 //! ```text
-//!   nothing in the log for the target ──> look again soon
+//!   nothing in the log for the target ──> look again soon, or when this gateway has changed something
 //!   something ──> another gateway reads ──> wait
 //!             └─> read and send, page by page, until there is nothing more for a while, or the target fails
 //! ```
@@ -31,6 +31,10 @@ pub(super) struct Delivery<'a> {
     channel: &'a Channel,
     service: &'a Service,
     stop: watch::Receiver<bool>,
+    /// Signals the changes that this gateway has made since the log was last read.
+    own_changes: watch::Receiver<()>,
+    /// When the log was last read.
+    log_read_at: Duration,
     reader: DocumentLease,
     /// Everything up to this position was delivered, or is not for the target. `None` until it is known.
     position: Option<Bytes>,
@@ -68,6 +72,8 @@ impl<'a> Delivery<'a> {
             channel,
             service,
             stop,
+            own_changes: service.sessions.logged_changes(),
+            log_read_at: Duration::ZERO,
             reader: channel.reader(service),
             position: None,
             stored: Duration::ZERO,
@@ -112,19 +118,32 @@ impl<'a> Delivery<'a> {
     async fn rest(&mut self, pause: Duration) {
         let clock = &self.channel.clock;
         // Only an entry can bring the next event. All other pauses are for deliveries that are not finished.
-        let timer = if pause == tuning::NOTIFY_EVERY {
+        let awaits_events = pause == tuning::NOTIFY_EVERY;
+        let timer = if awaits_events {
             clock.next_round(pause)
         } else {
             clock.sleep(pause)
         };
+        let own_change = async {
+            // The sender lives as long as the service.
+            self.own_changes.changed().await.ok();
+            let left =
+                (self.log_read_at + tuning::NOTIFY_SPACING).saturating_sub(clock.monotonic());
+            if !left.is_zero() {
+                clock.sleep(left).await;
+            }
+        };
         tokio::select! {
             () = timer => {}
+            () = own_change, if awaits_events => {}
             () = stopped(&mut self.stop) => {}
             () = self.channel.works.notified() => self.failures = 0,
         }
     }
 
     async fn page(&mut self, position: &Bytes) -> Result<NoticePage, S3Error> {
+        self.own_changes.mark_unchanged();
+        self.log_read_at = self.now();
         let channel = self.channel;
         let is_target = |arn: &str| channel.is_named_by(arn);
         let buckets = &mut self.buckets;
