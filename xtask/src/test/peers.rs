@@ -22,6 +22,7 @@ mod layout;
 mod loads;
 mod options;
 mod processes;
+mod reports;
 mod running;
 mod servers;
 mod soak;
@@ -47,6 +48,8 @@ use running::{Running, measure};
 use servers::{LAUNCHER, Server};
 use table::Row;
 
+const RAW_REQUESTS: &str = include_str!("peers/raw_requests.py");
+
 /// The default seconds of a turn on hard disks, and of its warm-up. Requests wait for seconds there.
 const HARD_DISK_SECONDS: usize = 20;
 const HARD_DISK_WARM_UP: usize = 5;
@@ -59,20 +62,20 @@ pub(super) fn run(bench: &Bench<'_>, options: &Options) -> bool {
     let ran = install(bench, options).and_then(|programs| {
         let generator = options.generator.as_ref().or(programs.first());
         let generator = existing(generator.ok_or("no program makes the load")?)?;
+        let comparison_in = |layout| Comparison {
+            bench,
+            options,
+            layout,
+            programs: &programs,
+            generator: &generator,
+        };
         let mut complete = true;
         for &layout in &options.layouts {
             if let Some(why) = layout.obstacle() {
                 console::say(&format!("skipped: {}: {why}", layout.name()));
                 continue;
             }
-            let comparison = Comparison {
-                bench,
-                options,
-                layout,
-                programs: &programs,
-                generator: &generator,
-            };
-            let rows = comparison.measure()?;
+            let rows = comparison_in(layout).measure()?;
             let servers = options.all_servers().into_iter();
             let titles: Vec<String> = servers.map(|server| server.title(options)).collect();
             let coding = options
@@ -85,6 +88,12 @@ pub(super) fn run(bench: &Bench<'_>, options: &Options) -> bool {
             ));
             console::say(&table::render(&titles, &rows));
             complete &= rows.iter().all(Row::is_complete);
+        }
+        for report in &options.reports {
+            let table = report.measure(&comparison_in(report.layout()));
+            complete &= table.is_ok();
+            let text = table.unwrap_or_else(|why| why);
+            console::say(&format!("\n{}\n\n{text}", report.name()));
         }
         Ok(complete)
     });
@@ -187,10 +196,18 @@ impl Comparison<'_> {
             if let Some(store) = running.deployment.as_ref().filter(|_| is_uncached) {
                 deployment::evict_files(store.folder());
             }
-            return self.under_load(running, load, seconds, warm_up.unwrap_or(1));
+            return self.under_load(server, running, load, seconds, warm_up.unwrap_or(1));
         };
         let seconds = seconds.or(Some(HARD_DISK_SECONDS));
-        let turn = || self.under_load(running, load, seconds, warm_up.unwrap_or(HARD_DISK_WARM_UP));
+        let turn = || {
+            self.under_load(
+                server,
+                running,
+                load,
+                seconds,
+                warm_up.unwrap_or(HARD_DISK_WARM_UP),
+            )
+        };
         let (measured, usage) = disks.measure(Some(EVICTION_INTERVAL), turn)?;
         let title = server.title(self.options);
         console::say(&format!("{title}, {}: {usage}", load.name()));
@@ -199,12 +216,13 @@ impl Comparison<'_> {
 
     fn under_load(
         &self,
-        server: &Running,
+        server: Server,
+        running: &Running,
         load: &Load,
         seconds: Option<usize>,
         warm_up: usize,
     ) -> Result<Measured, String> {
-        let generate = || self.generate(server, &load.arguments(seconds, warm_up));
+        let generate = || self.generate(running, &load.arguments(seconds, warm_up));
         match load.kind {
             LoadKind::Timed | LoadKind::Warp => generate(),
             // All requests lie within the measured time, so the rate includes the time in which a client has finished.
@@ -212,7 +230,30 @@ impl Comparison<'_> {
                 mean: measured.clients as f64 * 1e6 / measured.per_second,
                 ..measured
             }),
-            LoadKind::Copy(tool) => file_copy::measure(tool, &self.bench.clients(), server, load),
+            LoadKind::Scripted => {
+                let mut python = running.client(Path::new("python3"));
+                python.args([
+                    "-c",
+                    RAW_REQUESTS,
+                    load.work,
+                    &load.bytes()?.to_string(),
+                    load.clients,
+                ]);
+                let times = [seconds.unwrap_or(loads::TURN_SECONDS), warm_up];
+                measure(python.args(times.map(|seconds| seconds.to_string())))
+            }
+            LoadKind::Copy(tool) => {
+                let client = tool.client(&self.bench.clients(), self.program_of(server));
+                file_copy::measure(&client, running, load)
+            }
+        }
+    }
+
+    /// Returns the program of a server that is a Cairn.
+    fn program_of(&self, server: Server) -> Option<&Path> {
+        match server {
+            Server::Cairn(index) => self.programs.get(index).map(PathBuf::as_path),
+            Server::MinIo | Server::Garage | Server::SeaweedFs => None,
         }
     }
 

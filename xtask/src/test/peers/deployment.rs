@@ -7,6 +7,7 @@ pub(super) mod garage;
 pub(super) mod minio;
 pub(super) mod network;
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -174,6 +175,15 @@ impl Deployment {
         curl.args(self.urls().map(|url| format!("{url}{path}")));
         self.wait_for(|| output_of(&mut curl)).map(drop)
     }
+}
+
+/// The disk space that the files below a folder occupy, including preallocated space.
+pub(super) fn occupied_bytes(folder: &Path) -> u64 {
+    let mut blocks = 0;
+    for_each_file(folder, &mut |path| {
+        blocks += path.metadata().map_or(0, |file| file.blocks());
+    });
+    blocks * 512
 }
 
 /// Drops the files below a folder from the page cache. Pages that have not been written to the disk yet stay.

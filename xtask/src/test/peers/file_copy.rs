@@ -3,7 +3,7 @@
 
 use std::fs::File;
 use std::io::Read as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cairn_harness::patience::Stopwatch;
@@ -15,14 +15,23 @@ use super::running::Running;
 use crate::measured::Measured;
 use crate::test::{Bench, clients};
 
-const ORIGINAL: &str = "original";
-const DOWNLOADED: &str = "downloaded";
+pub(super) const ORIGINAL: &str = "original";
+pub(super) const DOWNLOADED: &str = "downloaded";
 
 /// A command-line client of S3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CopyTool {
     Aws,
     Mc,
+    /// `cairn cp` of the measured program. The other servers get `mc` instead.
+    Cairn,
+}
+
+/// An installed client.
+#[derive(Debug)]
+pub(super) struct CopyClient {
+    pub(super) tool: CopyTool,
+    pub(super) program: PathBuf,
 }
 
 impl CopyTool {
@@ -30,33 +39,47 @@ impl CopyTool {
         match self {
             Self::Aws => "aws",
             Self::Mc => "mc",
+            Self::Cairn => "cairn",
         }
     }
 
     pub(super) fn install(self, bench: &Bench<'_>) -> Result<(), String> {
         match self {
             Self::Aws => clients::install_aws(bench),
-            Self::Mc => clients::install_server(bench, "minio"),
+            Self::Mc | Self::Cairn => clients::install_server(bench, "minio"),
         }
     }
 
-    fn bucket(self) -> &'static str {
+    pub(super) fn bucket(self) -> &'static str {
         match self {
-            Self::Aws => "s3://file-copy",
+            Self::Aws | Self::Cairn => "s3://file-copy",
             Self::Mc => "store/file-copy",
         }
     }
 
-    /// Prepares the client for one of the subcommands `mb`, `cp` and `rm`.
-    fn command(self, tools: &Path, server: &Running, folder: &ScratchFolder) -> Command {
-        let (program, trust) = match self {
-            Self::Aws => ("venv/bin/aws", "AWS_CA_BUNDLE"),
-            Self::Mc => ("minio/bin/mc", "SSL_CERT_FILE"),
+    /// Finds the client in the folder `tools`. `cairn` is the program of the server, if that is a Cairn.
+    pub(super) fn client(self, tools: &Path, cairn: Option<&Path>) -> CopyClient {
+        let (tool, program) = match (self, cairn) {
+            (Self::Aws, _) => (self, tools.join("venv/bin/aws")),
+            (Self::Cairn, Some(cairn)) => (self, cairn.to_owned()),
+            (Self::Mc | Self::Cairn, _) => (Self::Mc, tools.join("minio/bin/mc")),
         };
-        let mut command = folder.isolate(server.client(&tools.join(program)));
+        CopyClient { tool, program }
+    }
+
+    /// Completes a command that starts the client, so that one of the subcommands `mb`, `cp`, `cat` and `rm` can follow.
+    pub(super) fn connect(self, mut command: Command, server: &Running) -> Command {
+        let trust = match self {
+            Self::Aws => "AWS_CA_BUNDLE",
+            Self::Mc => "SSL_CERT_FILE",
+            Self::Cairn => "CAIRN_CACERT",
+        };
         command.envs(server.certificate.iter().map(|file| (trust, file)));
-        let endpoint = server.endpoints.split(',').next().unwrap_or_default();
+        let endpoint = server.first_endpoint();
         match self {
+            Self::Cairn => {
+                command.env("CAIRN_ENDPOINT", endpoint);
+            }
             Self::Aws => {
                 command.env("AWS_ACCESS_KEY_ID", &server.access_key);
                 command.env("AWS_SECRET_ACCESS_KEY", &server.secret_key);
@@ -74,23 +97,32 @@ impl CopyTool {
     }
 }
 
+impl CopyClient {
+    pub(super) fn run(
+        &self,
+        server: &Running,
+        folder: &ScratchFolder,
+        words: &[&str],
+    ) -> Result<String, String> {
+        let command = server.isolated_client(&self.program, folder);
+        output_of(self.tool.connect(command, server).args(words))
+    }
+}
+
 /// Copies a file of new random bytes, which no store can deduplicate or compress. The copy counts as one request.
 pub(super) fn measure(
-    tool: CopyTool,
-    tools: &Path,
+    client: &CopyClient,
     server: &Running,
     load: &Load,
 ) -> Result<Measured, String> {
-    let mebibytes = load.size.trim_end_matches(" MiB").parse::<u64>();
-    let size = mebibytes.map_err(|why| format!("{}: {why}", load.size))? << 20;
+    let (tool, size) = (client.tool, load.bytes()?);
     let folder = ScratchFolder::new()?;
-    let original = folder.path().join(ORIGINAL);
-    write_random(&original, size).map_err(|why| format!("{}: {why}", original.display()))?;
+    write_original(&folder, size)?;
     let object = format!("{}/file", tool.bucket());
-    let s3 = |words: &[&str]| output_of(tool.command(tools, server, &folder).args(words));
+    let s3 = |words: &[&str]| client.run(server, &folder, words);
     let copy = |from, to| match tool {
         CopyTool::Aws => s3(&["cp", "--only-show-errors", from, to]),
-        CopyTool::Mc => s3(&["cp", from, to]),
+        CopyTool::Mc | CopyTool::Cairn => s3(&["cp", from, to]),
     };
     // An earlier turn may have created the bucket. If it is missing, the copy says so.
     let _ = s3(&["mb", tool.bucket()]);
@@ -129,7 +161,14 @@ pub(super) fn measure(
     })
 }
 
-fn write_random(path: &Path, size: u64) -> std::io::Result<u64> {
-    let mut random = File::open("/dev/urandom")?.take(size);
-    std::io::copy(&mut random, &mut File::create(path)?)
+/// Fills the file [`ORIGINAL`] with new random bytes.
+pub(super) fn write_original(folder: &ScratchFolder, size: u64) -> Result<(), String> {
+    let path = folder.path().join(ORIGINAL);
+    let write = || {
+        let mut random = File::open("/dev/urandom")?.take(size);
+        std::io::copy(&mut random, &mut File::create(&path)?)
+    };
+    write()
+        .map(drop)
+        .map_err(|why| format!("{}: {why}", path.display()))
 }

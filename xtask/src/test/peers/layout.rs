@@ -13,6 +13,8 @@ pub(super) enum Layout {
     SixDirectories,
     /// The same on six modelled hard disks.
     HardDisks,
+    /// Three processes with two directories each.
+    SmallCluster,
     /// Three processes with four directories each.
     ThreeMachines,
     /// Six processes with one directory each. Cairn's are storage nodes behind one gateway.
@@ -25,6 +27,7 @@ impl Layout {
             Self::OneDirectory,
             Self::SixDirectories,
             Self::HardDisks,
+            Self::SmallCluster,
             Self::ThreeMachines,
             Self::SixNodes,
         ];
@@ -36,6 +39,7 @@ impl Layout {
             Self::OneDirectory => "one-directory",
             Self::SixDirectories => "six-directories",
             Self::HardDisks => "hard-disks",
+            Self::SmallCluster => "small-cluster",
             Self::ThreeMachines => "three-machines",
             Self::SixNodes => "six-nodes",
         }
@@ -45,7 +49,7 @@ impl Layout {
     pub(super) fn obstacle(self) -> Option<String> {
         match self {
             Self::HardDisks => hard_disks::obstacle(),
-            Self::ThreeMachines | Self::SixNodes => network::obstacle(),
+            Self::SmallCluster | Self::ThreeMachines | Self::SixNodes => network::obstacle(),
             Self::OneDirectory | Self::SixDirectories => None,
         }
     }
@@ -53,7 +57,7 @@ impl Layout {
     pub(super) fn machines(self) -> u8 {
         match self {
             Self::OneDirectory | Self::SixDirectories | Self::HardDisks => 1,
-            Self::ThreeMachines => 3,
+            Self::SmallCluster | Self::ThreeMachines => 3,
             Self::SixNodes => 6,
         }
     }
@@ -62,6 +66,7 @@ impl Layout {
         match self {
             Self::OneDirectory | Self::SixNodes => 1,
             Self::SixDirectories | Self::HardDisks => 6,
+            Self::SmallCluster => 2,
             Self::ThreeMachines => 4,
         }
     }
@@ -73,6 +78,7 @@ impl Layout {
             Self::SixDirectories | Self::HardDisks | Self::SixNodes => {
                 Some(ErasureCoding { data: 4, parity: 2 })
             }
+            Self::SmallCluster => Some(ErasureCoding { data: 3, parity: 3 }),
             Self::ThreeMachines => Some(ErasureCoding { data: 8, parity: 4 }),
         }
     }

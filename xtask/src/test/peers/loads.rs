@@ -12,6 +12,8 @@ pub(super) enum LoadKind {
     /// `cairn bench` reads new objects once each, after the server's files have left the page cache. As in a large store,
     /// no cache can serve an object, and no object becomes popular.
     Uncached,
+    /// `raw_requests.py` sends uploads that `cairn bench` does not know, for a fixed time.
+    Scripted,
     /// A real client copies one file.
     Copy(CopyTool),
 }
@@ -20,7 +22,7 @@ pub(super) enum LoadKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Load {
     pub(super) kind: LoadKind,
-    /// The workload, as `cairn bench` names it.
+    /// The workload, as `cairn bench` or the script names it.
     pub(super) work: &'static str,
     /// The size of the objects, as the table shows it.
     pub(super) size: &'static str,
@@ -73,6 +75,24 @@ pub(super) static LOADS: [Load; 26] = [
     load("mixed", "4 KiB", "256", "400"),
 ];
 
+/// Single clients, long ranges and special uploads. They run only if they are named, or as part of `everyday`.
+pub(super) static EVERYDAY_LOADS: [Load; 9] = [
+    load("put", "16 KiB", "1", "1000"),
+    load("put", "256 KiB", "1", "1000"),
+    load("encrypted", "4 KiB", "1", "1").with(LoadKind::Scripted),
+    load("conditional", "256 KiB", "4", "1").with(LoadKind::Scripted),
+    load("multipart", "15 MiB", "1", "1").with(LoadKind::Scripted),
+    load("put", "5 MiB", "1", "8"),
+    load("get", "5 MiB", "1", "8"),
+    load(LONG_RANGE, "64 MiB", "4", "4"),
+    load("put", "512 MiB", "1", "1").with(LoadKind::Copy(CopyTool::Cairn)),
+];
+
+/// The everyday loads of one directory.
+pub(super) const SINGLE_SERVER_LOADS: &str =
+    "put-16KiB,put-256KiB,encrypted,conditional,multipart,long-range";
+/// The default loads of the small cluster.
+pub(super) const SMALL_CLUSTER_LOADS: &str = "put-5MiB,get-5MiB,long-range,cairn-put";
 /// The default loads of stores with several directories.
 pub(super) const CLUSTER_LOADS: &str =
     "put-4KiB,get-4KiB,put-64MiB-1,get-64MiB-2,uncached-2,mixed,range,aws-put,mc-put";
@@ -82,9 +102,18 @@ pub(super) const NODE_LOADS: &str =
 /// The default load on hard disks.
 pub(super) const HARD_DISK_LOADS: &str = "busy-mixed-128";
 
+/// The measured seconds of most turns.
+pub(super) const TURN_SECONDS: usize = 2;
 /// The size of the largest objects of the mixed load.
 const MIXED_MAX_SIZE: &str = "16 MiB";
 const RANGE_SIZE: &str = "64 KiB";
+/// The workload `range` with the ranges of aws-cli.
+const LONG_RANGE: &str = "long-range";
+const LONG_RANGE_SIZE: &str = "8 MiB";
+
+pub(super) fn all() -> impl Iterator<Item = &'static Load> {
+    LOADS.iter().chain(&EVERYDAY_LOADS)
+}
 
 /// The loads with these names, which commas separate. The first parts of a name select all loads that begin with them.
 pub(super) fn selected(names: &str) -> Vec<&'static Load> {
@@ -94,7 +123,7 @@ pub(super) fn selected(names: &str) -> Vec<&'static Load> {
             .split(',')
             .any(|name| whole.starts_with(&format!("{}-", name.to_lowercase())))
     };
-    LOADS.iter().filter(is_selected).collect()
+    all().filter(is_selected).collect()
 }
 
 impl Load {
@@ -109,7 +138,7 @@ impl Load {
             LoadKind::Copy(tool) => format!("{}-{work}", tool.name()),
             LoadKind::Uncached => format!("uncached-{clients}"),
             LoadKind::Warp => "warp".to_owned(),
-            LoadKind::Timed => match (work, clients) {
+            LoadKind::Timed | LoadKind::Scripted => match (work, clients) {
                 (_, "128" | "256") => format!("busy-{work}-{clients}"),
                 ("put" | "get", _) => format!("{work}-{}-{clients}", self.size.replace(' ', "")),
                 _ => work.to_owned(),
@@ -125,25 +154,40 @@ impl Load {
             "list" => "LIST 1,000 keys".to_owned(),
             "mixed" => format!("mixed, {size} to {MIXED_MAX_SIZE}"),
             "range" => format!("GET {RANGE_SIZE} of {size}"),
+            LONG_RANGE => format!("GET {LONG_RANGE_SIZE} of {size}"),
+            "encrypted" => format!("PUT {size} with SSE-S3"),
+            "conditional" => format!("PUT {size} with If-None-Match"),
+            "multipart" => format!("{size} in three parts"),
             work => format!("{} {size}", work.to_uppercase()),
         };
         let many = if clients == "1" { "" } else { "s" };
         match self.kind {
-            LoadKind::Timed => format!("{what}, {clients} client{many}"),
+            LoadKind::Timed | LoadKind::Scripted => format!("{what}, {clients} client{many}"),
             LoadKind::Warp => format!("warp's mix of {size}, {clients} clients"),
             LoadKind::Uncached => format!("{what}, uncached, {clients} client{many}"),
+            LoadKind::Copy(CopyTool::Cairn) => format!("{what} with cairn, or else mc"),
             LoadKind::Copy(tool) => format!("{what} with {}", tool.name()),
         }
     }
 
     /// Whether its rate is shown in bytes.
     pub(super) fn is_large(&self) -> bool {
-        self.size.ends_with("MiB") && self.work != "range"
+        self.size.ends_with("MiB") && !self.work.ends_with("range")
+    }
+
+    /// The size of the objects in bytes.
+    pub(super) fn bytes(&self) -> Result<u64, String> {
+        let (number, unit) = self.size.split_once(' ').unwrap_or_default();
+        let number: u64 = number
+            .parse()
+            .map_err(|why| format!("{}: {why}", self.size))?;
+        Ok(number << if unit == "MiB" { 20 } else { 10 })
     }
 
     /// The arguments of a short run that creates the objects which this load reads.
     pub(super) fn preparation(&self) -> Option<Vec<String>> {
-        let is_needed = self.work != "put" && !matches!(self.kind, LoadKind::Copy(_));
+        let is_needed =
+            self.work != "put" && !matches!(self.kind, LoadKind::Copy(_) | LoadKind::Scripted);
         is_needed.then(|| self.on_objects(&["head", "--requests", "1", "--keep"]))
     }
 
@@ -166,10 +210,15 @@ impl Load {
         let usual = match (self.work, self.clients) {
             (_, "64") => 12,
             ("mixed", _) => 5,
-            _ => 2,
+            _ => TURN_SECONDS,
         };
         let (seconds, warm_up) = (seconds.unwrap_or(usual).to_string(), warm_up.to_string());
-        let mut run = vec![self.work, "--seconds", &seconds, "--warm-up", &warm_up];
+        let work = if self.work == LONG_RANGE {
+            "range"
+        } else {
+            self.work
+        };
+        let mut run = vec![work, "--seconds", &seconds, "--warm-up", &warm_up];
         if self.work != "put" || !self.is_large() {
             run.push("--keep");
         }
@@ -185,6 +234,7 @@ impl Load {
             "mixed" if self.kind == LoadKind::Warp => arguments.push("--signed-chunks"),
             "mixed" => arguments.extend(["--max-size", MIXED_MAX_SIZE]),
             "range" => arguments.extend(["--range-size", RANGE_SIZE]),
+            LONG_RANGE => arguments.extend(["--range-size", LONG_RANGE_SIZE]),
             _ => {}
         }
         // `cairn bench` would otherwise reuse the objects that another load has read.
@@ -216,7 +266,7 @@ mod tests {
 
     #[test]
     fn loads_are_selected_by_whole_parts_of_their_names() {
-        for load in &LOADS {
+        for load in all() {
             assert_eq!(selected(&load.name()), [load]);
         }
         let names: Vec<String> = selected("aws,get-64mib")
@@ -226,5 +276,7 @@ mod tests {
         assert_eq!(names, ["get-64MiB-1", "get-64MiB-2", "aws-put", "aws-get"]);
         assert!(selected("put-4KiB-1,").is_empty());
         assert_eq!(selected(CLUSTER_LOADS).len(), 9);
+        assert_eq!(selected(SINGLE_SERVER_LOADS).len(), 6);
+        assert_eq!(selected(SMALL_CLUSTER_LOADS).len(), 4);
     }
 }

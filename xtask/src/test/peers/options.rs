@@ -3,16 +3,22 @@
 use std::path::PathBuf;
 
 use super::layout::{ErasureCoding, Layout};
-use super::loads::{self, CLUSTER_LOADS, HARD_DISK_LOADS, LOADS, Load, LoadKind, NODE_LOADS};
+use super::loads::{
+    self, CLUSTER_LOADS, HARD_DISK_LOADS, LOADS, Load, LoadKind, NODE_LOADS, SINGLE_SERVER_LOADS,
+    SMALL_CLUSTER_LOADS,
+};
+use super::reports::Report;
 use super::servers::Server;
 
 /// Help text of the command.
 const USAGE: &str = "\
-usage: cargo xtask bench-peers [OPTION ...] [LAYOUT ...] [SERVER ...]
-layouts: one-directory six-directories hard-disks three-machines six-nodes
+usage: cargo xtask bench-peers [OPTION ...] [LAYOUT ...] [REPORT ...] [SERVER ...]
+       cargo xtask bench-peers everyday [OPTION ...]
+layouts: one-directory six-directories hard-disks small-cluster three-machines six-nodes
+reports: downloads libraries space
 servers: minio garage seaweedfs
 options: --tls --alone --loads NAME,... --seconds N --warm-up N --rounds N --coding K+M
-         --cairn PROGRAM,... --generator PROGRAM";
+         --cairn PROGRAM,... --generator PROGRAM --mib N";
 
 /// What is compared.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,6 +26,11 @@ pub(crate) struct Options {
     /// The servers beside Cairn.
     pub(super) servers: Vec<Server>,
     pub(super) layouts: Vec<Layout>,
+    pub(super) reports: Vec<Report>,
+    /// Whether one directory gets the everyday loads instead of the usual loads.
+    is_everyday: bool,
+    /// The size of the large file in the reports of clients, instead of their defaults.
+    pub(super) mebibytes: Option<usize>,
     /// Whether Cairn and MinIO get a certificate.
     pub(super) tls: bool,
     /// The coding, instead of that of the layout.
@@ -69,17 +80,15 @@ impl Options {
                 }
                 "--tls" => options.tls = true,
                 "--alone" => is_alone = true,
-                name => match Layout::named(name) {
-                    Some(layout) => options.layouts.push(layout),
-                    None => options.servers.push(Server::named(name).ok_or(USAGE)?),
-                },
+                "--mib" => options.mebibytes = Some(number(value()?, 1, 1 << 20)?),
+                name => options.add_named(name)?,
             }
         }
         let has_servers = !options.servers.is_empty();
         if has_servers && is_alone {
             return Err(USAGE.to_owned());
         }
-        if options.layouts.is_empty() {
+        if options.layouts.is_empty() && options.reports.is_empty() {
             options.layouts = vec![Layout::OneDirectory];
         }
         if !has_servers && !is_alone {
@@ -89,7 +98,39 @@ impl Options {
             .layouts
             .iter()
             .try_for_each(|&layout| options.check(layout))?;
+        options.check_reports()?;
         Ok(options)
+    }
+
+    fn add_named(&mut self, name: &str) -> Result<(), String> {
+        if name == "everyday" {
+            self.is_everyday = true;
+            self.layouts
+                .extend([Layout::OneDirectory, Layout::SmallCluster]);
+            self.reports.extend(Report::ALL);
+        } else if let Some(layout) = Layout::named(name) {
+            self.layouts.push(layout);
+        } else if let Some(report) = Report::named(name) {
+            self.reports.push(report);
+        } else {
+            self.servers.push(Server::named(name).ok_or(USAGE)?);
+        }
+        Ok(())
+    }
+
+    fn check_reports(&self) -> Result<(), String> {
+        if self.mebibytes.is_some() && self.reports.iter().all(|report| *report == Report::Space) {
+            return Err("--mib applies to the reports downloads and libraries".to_owned());
+        }
+        if self.layouts.is_empty() && !self.loads.is_empty() {
+            return Err("--loads needs a layout".to_owned());
+        }
+        if self.tls && self.reports.contains(&Report::Libraries) {
+            return Err("the report libraries runs only without --tls".to_owned());
+        }
+        self.reports
+            .iter()
+            .try_for_each(|report| self.check(report.layout()))
     }
 
     fn add_loads(&mut self, names: &str) -> Result<(), String> {
@@ -97,7 +138,7 @@ impl Options {
             .split(',')
             .find(|name| loads::selected(name).is_empty())
         {
-            let all: Vec<String> = LOADS.iter().map(Load::name).collect();
+            let all: Vec<String> = loads::all().map(Load::name).collect();
             return Err(format!(
                 "unknown load {unknown:?}; there are {}",
                 all.join(", ")
@@ -132,6 +173,10 @@ impl Options {
     pub(super) fn loads_of(&self, layout: Layout) -> Vec<&'static Load> {
         if !self.loads.is_empty() {
             self.loads.clone()
+        } else if layout == Layout::OneDirectory && self.is_everyday {
+            loads::selected(SINGLE_SERVER_LOADS)
+        } else if layout == Layout::SmallCluster {
+            loads::selected(SMALL_CLUSTER_LOADS)
         } else if layout == Layout::OneDirectory {
             LOADS.iter().collect()
         } else if layout == Layout::SixNodes {
@@ -203,8 +248,28 @@ mod tests {
     }
 
     #[test]
+    fn reports_run_alone_or_with_the_everyday_loads() {
+        assert_eq!(parsed("space").unwrap().layouts, []);
+        let options = parsed("everyday").unwrap();
+        assert_eq!(options.reports, Report::ALL);
+        let loads: Vec<_> = options
+            .layouts
+            .iter()
+            .flat_map(|layout| options.loads_of(*layout))
+            .collect();
+        assert!(
+            loads::EVERYDAY_LOADS
+                .iter()
+                .all(|load| loads.contains(&load))
+        );
+    }
+
+    #[test]
     fn no_choice_is_ignored() {
         for (line, cause) in [
+            ("space --mib 9", "applies to"),
+            ("space --loads head", "needs a layout"),
+            ("libraries --tls", "without --tls"),
             ("--coding 4+2", "fixed coding"),
             ("three-machines seaweedfs", "cannot run"),
             ("--loads mixed,post", "unknown load"),

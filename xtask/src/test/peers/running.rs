@@ -4,6 +4,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use cairn_harness::scratch::ScratchFolder;
+
 use super::deployment::network::command_in;
 use super::deployment::{ACCESS_KEY, Deployment, SECRET_KEY};
 use super::hard_disks::HardDisks;
@@ -82,7 +84,15 @@ impl Running {
 
     /// Returns a command that runs `program` where it reaches the server, with the environment variables of `cairn bench`.
     pub(super) fn client(&self, program: &Path) -> Command {
-        let mut command = command_in(self.network.as_deref(), program);
+        self.with_variables(command_in(self.network.as_deref(), program))
+    }
+
+    /// Like [`Running::client`], in a scratch folder and without the settings of the user.
+    pub(super) fn isolated_client(&self, program: &Path, folder: &ScratchFolder) -> Command {
+        self.with_variables(folder.isolate(command_in(self.network.as_deref(), program)))
+    }
+
+    fn with_variables(&self, mut command: Command) -> Command {
         let values = [
             &self.endpoints,
             &self.access_key,
@@ -101,6 +111,11 @@ impl Running {
             .args(["bench", "--json", "--keep"])
             .args(arguments.split(' '));
         command
+    }
+
+    /// The URL for a client that takes only one.
+    pub(super) fn first_endpoint(&self) -> &str {
+        self.endpoints.split(',').next().unwrap_or_default()
     }
 
     pub(super) fn hard_disks(&self) -> Option<&HardDisks> {

@@ -4,14 +4,11 @@
 //! The load keeps to a bounded set of keys, so whatever keeps growing is a leak or a backlog.
 
 use std::io::{BufRead as _, BufReader};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use cairn_harness::scratch::for_each_file;
-
 use super::built::Built;
-use super::deployment::{Deployment, cairn};
+use super::deployment::{Deployment, cairn, occupied_bytes};
 use super::layout::Layout;
 use super::processes;
 use super::running::Running;
@@ -174,14 +171,10 @@ fn follow(
     for (count, line) in (1_u32..).zip(reports.lines().map_while(Result::ok)) {
         let measured =
             Measured::parse(&line).ok_or_else(|| format!("the generator printed {line}"))?;
-        let mut blocks = 0;
-        for_each_file(folder, &mut |path| {
-            blocks += path.metadata().map_or(0, |file| file.blocks())
-        });
         let sample = Sample {
             memory_mib: processes::memory(&store.pids)? / MIB,
             open_files: processes::open_files(&store.pids)?,
-            disk_mib: blocks as f64 * 512.0 / MIB,
+            disk_mib: occupied_bytes(folder) as f64 / MIB,
             p99_millis: measured.p99.unwrap_or_default() / 1e3,
         };
         let mut cells = vec![

@@ -3,7 +3,7 @@
 use super::loads::Load;
 use crate::measured::Measured;
 
-const MIB: f64 = 1_048_576.0;
+pub(super) const MIB: f64 = 1_048_576.0;
 
 /// The measurements of one load, by server.
 #[derive(Debug)]

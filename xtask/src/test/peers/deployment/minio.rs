@@ -5,12 +5,17 @@ use std::path::Path;
 use super::{ACCESS_KEY, CERTIFICATES, Deployment, SECRET_KEY};
 use crate::test::peers::layout::ErasureCoding;
 
-const SETTINGS: [(&str, &str); 6] = [
+const SETTINGS: [(&str, &str); 7] = [
     ("MINIO_ROOT_USER", ACCESS_KEY),
     ("MINIO_ROOT_PASSWORD", SECRET_KEY),
     ("MINIO_UPDATE", "off"),
     ("MINIO_CALLHOME_ENABLE", "off"),
     ("MINIO_BROWSER", "off"),
+    // SSE-S3 needs a key.
+    (
+        "MINIO_KMS_SECRET_KEY",
+        "bench:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=",
+    ),
     // MinIO refuses directories on the root file system unless that is larger than this limit.
     ("MINIO_ROOTDISK_THRESHOLD_SIZE", "1"),
 ];
