@@ -186,6 +186,27 @@ fn a_dead_disk_is_one_problem_before_and_after_it_is_declared_lost() {
 }
 
 #[test]
+fn a_new_disk_in_the_place_of_a_lost_disk_is_used_with_the_advised_marker() {
+    let site = Site::new(3);
+    site.start().stop();
+    site.lose_disk(2);
+    let server = site.launch();
+    let operator = Operator::of(&server);
+    operator.follows(&operator.sees(ProblemKind::DiskFailed));
+    let new_disk = &site.directories[2];
+    let advice = format!(
+        "at {}, create the empty file cairn-new-disk",
+        new_disk.display()
+    );
+    operator.sees_with(ProblemKind::DiskLost, &advice);
+    server.stop();
+    fs::write(new_disk.join("cairn-new-disk"), "").unwrap();
+    let server = site.start();
+    server.wait_for_writes();
+    Operator::of(&server).sees_the_end_of(ProblemKind::DiskLost);
+}
+
+#[test]
 fn an_offline_machine_is_one_problem_and_learns_that_it_was_declared_lost() {
     let sites = three_sites();
     let mut servers = three_machines(&sites);

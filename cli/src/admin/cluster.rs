@@ -7,6 +7,7 @@ use cairn_api::cluster::{
     Build, Capacity, Cluster, ClusterFault, ClusterOverview, Disk, DiskDeparture, DiskKindSetting,
     Node, NodeLoss,
 };
+use cairn_api::health::{Health, Member, without_majority};
 use cairn_api::routes;
 use cairn_api::states::{BuildState, DiskRollback, DiskTrouble, HealthState, NodeRole};
 use cairn_placement::amounts::size;
@@ -18,7 +19,6 @@ use crate::args::{DiskCommand, WaitArgs, Waiting};
 use crate::client::read;
 use crate::console::{self, printable};
 use crate::status::backups::status_lines;
-use crate::status::health::{Health, Member, without_majority};
 use crate::{Fatal, status};
 
 /// Shows the cluster. Without a majority of the voters only the health check answers, so it comes first.
@@ -27,7 +27,8 @@ pub(super) fn show(client: &Client) -> Result<(), Fatal> {
     if !health.members.is_empty() && !console::is_json() {
         console::columns(&["member", "state"]);
         health.members.iter().map(member).for_each(console::line);
-        return Err(without_majority(&health.members));
+        let loss = without_majority(&health.members);
+        return Err(Fatal::new(loss.finding, loss.remedy));
     }
     print(&describe(client)?)
 }

@@ -187,7 +187,7 @@ fn named_disks(placement: &ObjectPlacement, cluster: &Cluster) -> Vec<NamedDisk>
             .disks
             .iter()
             .find(|disk| disk.id == placed.disk)
-            .map_or("unknown", crate::status::disk_state)
+            .map_or("unknown", cairn_api::cluster::Disk::state)
             .to_owned(),
         shards: placed.shards,
     };

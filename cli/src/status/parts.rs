@@ -3,19 +3,16 @@
 use std::collections::BTreeMap;
 
 use cairn_api::cluster::{Cluster, Disk, Node};
+use cairn_api::health::{Member, ONLINE};
 use cairn_api::names::PartNames;
 use cairn_api::repair::Repair;
-use cairn_api::states::{DiskLeaving, DiskRollback, DiskTrouble};
 use cairn_placement::amounts::{duration, rate, size};
 
 use super::screen::{Detail, Screen, ScreenLine};
 use crate::console::printable;
-use crate::status::health::Member;
 
 /// The rows of each table that fit on one screen.
 const ROWS_MAX: usize = 6;
-const ONLINE: &str = "online";
-const NOT_RESPONDING: &str = "not responding";
 
 struct PartRow<'a> {
     name: &'a str,
@@ -50,11 +47,7 @@ pub(super) fn add(screen: &mut Screen, cluster: &Cluster, detail: Detail) {
     }
     let rows = cluster.disks.iter().map(|disk| PartRow {
         name: names.get(&disk.id),
-        state: if is_unreachable(cluster, &disk.node) {
-            NOT_RESPONDING
-        } else {
-            disk_state(disk)
-        },
+        state: cluster.disk_state(disk),
         cells: [disk.used, free(disk), disk.total.filter(|total| *total > 0)]
             .map(amount)
             .into(),
@@ -71,12 +64,7 @@ pub(super) fn add(screen: &mut Screen, cluster: &Cluster, detail: Detail) {
 pub(super) fn add_members(screen: &mut Screen, members: &[Member], detail: Detail) {
     let rows = members.iter().map(|member| PartRow {
         name: &member.address,
-        state: match (member.answers, member.rejoins) {
-            (true, false) => ONLINE,
-            (true, true) => "stale metadata",
-            (false, _) if member.outdated => "release too old",
-            (false, _) => "offline",
-        },
+        state: member.state(),
         cells: vec![if member.votes { "voter" } else { "member" }.to_owned()],
         details: Vec::new(),
     });
@@ -123,19 +111,13 @@ fn add_table(
     }
 }
 
-/// Whether a node has just stopped responding, so that its last report is outdated.
-fn is_unreachable(cluster: &Cluster, node: &String) -> bool {
-    let tolerance = cluster.tolerance.as_ref();
-    tolerance.is_some_and(|tolerance| tolerance.unreachable_nodes.contains(node))
-}
-
 fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> PartRow<'a> {
     let disks: Vec<&Disk> = cluster
         .disks
         .iter()
         .filter(|disk| disk.node == node.id)
         .collect();
-    let is_unreachable = is_unreachable(cluster, &node.id);
+    let is_unreachable = cluster.is_unreachable(&node.id);
     let is_online = |disk: &&&Disk| disk.ready == Some(true) && !is_unreachable;
     let online = disks.iter().filter(is_online).count();
     let used = disks.iter().filter_map(|disk| disk.used);
@@ -143,22 +125,6 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
         .iter()
         .filter_map(|disk| Some((disk.shared_device.as_ref().unwrap_or(&disk.id), free(disk)?)))
         .collect();
-    let mut in_maintenance = cluster.repair.iter().flat_map(|repair| &repair.maintenance);
-    let state = if node.roles.is_empty() {
-        "lost"
-    } else if cluster.is_joining(node) {
-        "joining"
-    } else if node.is_offline() {
-        "offline"
-    } else if is_unreachable {
-        NOT_RESPONDING
-    } else if in_maintenance.any(|window| window.node == node.id) {
-        "maintenance"
-    } else if online < disks.len() {
-        "degraded"
-    } else {
-        ONLINE
-    };
     let role = match (node.leads, node.votes) {
         (true, _) => "leader".to_owned(),
         (false, true) => "voter".to_owned(),
@@ -171,7 +137,7 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
         .unwrap_or("-");
     PartRow {
         name: names.get(&node.id),
-        state,
+        state: cluster.machine_state(node),
         cells: vec![
             role,
             format!("{online} of {}", disks.len()),
@@ -180,18 +146,6 @@ fn machine_row<'a>(cluster: &Cluster, node: &'a Node, names: &'a PartNames) -> P
             version.to_owned(),
         ],
         details: vec![node.address.clone(), node.zone.clone(), node.id.clone()],
-    }
-}
-
-pub(crate) fn disk_state(disk: &Disk) -> &str {
-    match (&disk.leaving, disk.ready) {
-        (Some(state @ (DiskLeaving::Lost | DiskLeaving::Emptied)), _)
-        | (Some(state), Some(true)) => state.name(),
-        (None, Some(true)) if disk.free == Some(0) => "full",
-        (None, Some(true)) => disk.rollback.as_ref().map_or(ONLINE, DiskRollback::name),
-        (_, Some(false)) if disk.condition == Some(DiskTrouble::Unresponsive) => "unresponsive",
-        (_, Some(false)) if disk.directory.is_some() => "failed",
-        (_, Some(false) | None) => "offline",
     }
 }
 

@@ -2,13 +2,14 @@
 
 use cairn_api::backups::BackupTargetStatus;
 use cairn_api::cluster::ClusterOverview;
+use cairn_api::diagnosis::StatusReport;
+use cairn_api::health::RefusedWrites;
 use cairn_api::states::HealthState;
 use cairn_api::status::{Problem, Severity};
 use cairn_placement::amounts::{duration, size};
 use textwrap::{Options, WordSplitter};
 
-use super::health::RefusedWrites;
-use super::{StatusReport, parts};
+use super::parts;
 use crate::console::{self, Tone, printable};
 
 pub(super) const WIDTH: usize = 100;

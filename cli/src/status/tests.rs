@@ -1,3 +1,7 @@
+use cairn_api::cluster::Tolerance;
+use cairn_api::diagnosis::replication_problem;
+use cairn_api::states::HealthCause;
+use cairn_api::status::ProblemKind;
 use serde_json::{from_value, json};
 
 use super::screen::{ScreenLine, WIDTH};

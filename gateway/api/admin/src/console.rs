@@ -5,6 +5,7 @@
 //!                     ├─ archive    several objects as one file
 //!                     ├─ open       an object by a presigned URL, in a document without an origin
 //!                     └─ own page? ─┬─ sign_in ── provider     an access key, or an identity provider
+//!                                   ├─ status                  the report of `cairn status`
 //!                                   ├─ links                   presigned URLs
 //!                                   ├─ service_accounts        the operations of `mc admin accesskey`
 //!                                   └─ forward ── S3 and /v1, signed with the credentials of the session
@@ -29,6 +30,7 @@ mod provider;
 mod service_accounts;
 mod settings;
 mod sign_in;
+mod status;
 mod visit;
 mod wrong_address;
 
@@ -48,6 +50,7 @@ use http::header::LOCATION;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use tokio::net::TcpListener;
 
+use self::status::StatusDepth;
 use self::visit::Visit;
 use crate::OwnGateway;
 use crate::gzip::Encoding;
@@ -175,7 +178,10 @@ impl Console {
     ) -> Result<Response<Body>, JsonError> {
         let path = request.uri().path();
         match (request.method(), path) {
-            (&Method::GET, sign_in::PATH) => sign_in::show(self, gateway, visit).await,
+            (&Method::GET, sign_in::PATH) => match StatusDepth::of(request.uri()) {
+                Some(depth) => status::show(gateway, visit, depth).await,
+                None => sign_in::show(self, gateway, visit).await,
+            },
             (&Method::POST, sign_in::PATH) => sign_in::begin(self, gateway, visit, request).await,
             (&Method::DELETE, sign_in::PATH) => Ok(sign_in::end(gateway, visit).await),
             (&Method::POST, archive::COUNT) => archive::count(gateway, visit, request).await,

@@ -93,6 +93,18 @@ impl NamedCluster<'_> {
             .unwrap_or_default()
     }
 
+    /// How to replace a lost disk whose rebuild waits for that. An empty directory is not taken without the marker,
+    /// because it could be a missing mount.
+    fn replacement(&self, disk: &Disk) -> Option<String> {
+        let mut offline = self.cluster.repair.iter().flat_map(|repair| &repair.away);
+        let is_needed =
+            offline.any(|away| away.disk == disk.id && away.remedy == RebuildState::TooFewDomains);
+        let path = disk.path().unwrap_or("its path");
+        is_needed.then(|| {
+            format!("To use a new, empty disk at {path}, create the empty file cairn-new-disk there, and restart its server.")
+        })
+    }
+
     fn of_node(&self, node: &Node) -> Option<Problem> {
         if node.roles.is_empty() {
             let mut disks = self.cluster.disks.iter();
@@ -176,6 +188,7 @@ impl NamedCluster<'_> {
             (Some(DiskLeaving::Lost), _) => {
                 let text = paragraph(&[
                     &self.rebuild(&disk.id),
+                    &self.replacement(disk).unwrap_or_default(),
                     &self.metadata_fault(&disk.node, disk.path()),
                 ]);
                 return Some(ProblemKind::DiskLost.problem(

@@ -43,6 +43,10 @@ pub(super) fn user(all: &Directory, user: &UserDocument) -> Value {
             id => id.to_owned(),
         };
         set(&mut shown, "OwnerId", json!(id));
+        // The key of the service account stays active, but does not work.
+        if owner.is_some_and(|owner| owner.is_disabled()) {
+            set(&mut shown, "OwnerDisabled", json!(true));
+        }
     }
     shown
 }

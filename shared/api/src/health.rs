@@ -1,43 +1,55 @@
 //! The health check of a gateway, which also responds without a majority of the voters.
 
-use cairn_api::states::{HealthCause, HealthState};
+use std::fmt;
+
 use cairn_model::format_version::BELOW_FLOOR;
 use serde::{Deserialize, Serialize};
 
-use crate::Fatal;
+use crate::states::{HealthCause, HealthState};
+
+/// The state of a machine or a disk that works.
+pub const ONLINE: &str = "online";
 
 /// The state of a gateway, as its health check shows it.
 #[derive(Debug, Default, Deserialize, Serialize)]
-pub(crate) struct Health {
-    pub(crate) status: Option<HealthState>,
-    pub(crate) reason: Option<String>,
+pub struct Health {
+    /// The verdict.
+    pub status: Option<HealthState>,
+    /// Why the verdict is not `ok`.
+    pub reason: Option<String>,
+    /// The kind of that reason.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) cause: Option<HealthCause>,
+    pub cause: Option<HealthCause>,
     /// Why writes fail.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) write_error: Option<String>,
+    pub write_error: Option<String>,
+    /// The kind of that error.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) write_cause: Option<HealthCause>,
+    pub write_cause: Option<HealthCause>,
     /// Present while data lacks shards, or a voter rebuilds its metadata.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) warning: Option<String>,
+    pub warning: Option<String>,
     /// The members of the cluster, if the majority of the voters does not answer.
     #[serde(default)]
-    pub(crate) members: Vec<Member>,
+    pub members: Vec<Member>,
 }
 
 /// The writes that a store refuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RefusedWrites {
+pub enum RefusedWrites {
+    /// Uploads, deletions and changes of settings.
     All,
+    /// Uploads of any size.
     Uploads,
     /// Smaller objects need fewer disks, or only the metadata.
     LargeUploads,
+    /// The objects that are stored in the metadata.
     SmallUploads,
 }
 
 impl Health {
-    pub(crate) fn refused_writes(&self) -> Option<RefusedWrites> {
+    /// Returns `None` if the store accepts all writes.
+    pub fn refused_writes(&self) -> Option<RefusedWrites> {
         let refused = match self.write_cause {
             Some(HealthCause::TooFewDisks | HealthCause::DisksFull) => RefusedWrites::LargeUploads,
             Some(HealthCause::MetadataNearlyFull) => RefusedWrites::SmallUploads,
@@ -50,7 +62,8 @@ impl Health {
 }
 
 impl RefusedWrites {
-    pub(crate) fn statement(self) -> &'static str {
+    /// Says which writes are refused.
+    pub fn statement(self) -> &'static str {
         match self {
             Self::All => "writes are refused",
             Self::Uploads => "uploads are refused",
@@ -60,7 +73,7 @@ impl RefusedWrites {
     }
 
     /// What is known about the other uploads, as a sentence that follows another.
-    pub(crate) fn caveat(self) -> &'static str {
+    pub fn caveat(self) -> &'static str {
         match self {
             Self::All | Self::Uploads => "",
             Self::LargeUploads => " Smaller uploads may still work.",
@@ -69,34 +82,71 @@ impl RefusedWrites {
     }
 }
 
+/// A member of the cluster, as a server without a quorum sees it.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Member {
-    pub(crate) address: String,
-    pub(crate) votes: bool,
-    pub(crate) answers: bool,
+pub struct Member {
+    /// Where the other members reach it.
+    pub address: String,
+    /// Whether it is a voter.
+    pub votes: bool,
+    /// Whether it answers this server.
+    pub answers: bool,
+    /// Whether its metadata is outdated or damaged.
     #[serde(default)]
-    pub(crate) rejoins: bool,
+    pub rejoins: bool,
+    /// Whether its release is too old.
     #[serde(default)]
-    pub(crate) outdated: bool,
+    pub outdated: bool,
+}
+
+impl Member {
+    /// Returns the state in words.
+    pub fn state(&self) -> &'static str {
+        match (self.answers, self.rejoins) {
+            (true, false) => ONLINE,
+            (true, true) => "stale metadata",
+            (false, _) if self.outdated => "release too old",
+            (false, _) => "offline",
+        }
+    }
+}
+
+/// Why a server has no quorum.
+#[derive(Debug)]
+pub struct MajorityLoss {
+    /// What the server knows.
+    pub finding: &'static str,
+    /// What follows from it, and what to do.
+    pub remedy: String,
+}
+
+impl fmt::Display for MajorityLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.finding, self.remedy)
+    }
 }
 
 /// Says only what the server knows. If the voters that it does not reach are a majority, they may be serving without it.
-pub(crate) fn without_majority(members: &[Member]) -> Fatal {
+pub fn without_majority(members: &[Member]) -> MajorityLoss {
     let voters = members.iter().filter(|member| member.votes);
     let silent = voters.clone().filter(|voter| !voter.answers).count();
-    if voters.clone().any(|voter| voter.outdated) {
+    let (finding, remedy) = if voters.clone().any(|voter| voter.outdated) {
         let remedy = format!(
             "{BELOW_FLOOR}. Until a majority runs the new release, this process can also go back to the old release"
         );
-        Fatal::new(
+        (
             "this server refuses voters whose release is too old",
             remedy,
         )
     } else if 2 * silent > voters.count() {
-        Fatal::new("this server reaches no majority of the voters", CUT_OFF)
+        (
+            "this server reaches no majority of the voters",
+            CUT_OFF.to_owned(),
+        )
     } else {
-        Fatal::new("the majority of the voters is lost", LOST)
-    }
+        ("the majority of the voters is lost", LOST.to_owned())
+    };
+    MajorityLoss { finding, remedy }
 }
 
 /// What to do if the other voters may have a majority.
