@@ -16,6 +16,15 @@ export const storageName = (name) => (HOME === '/' ? name : `${name} ${HOME}`)
 // What the server has said about itself at the sign-in: `s3_url`, `region` and `access_levels`.
 export const server = {}
 
+// Messages of the JSON API also address the command line and programs. Their options, and positions in a JSON document that
+// the user has never seen, are left out.
+const forPeople = (message = '') => message
+  .replace(/^not an? [\w ]+: (.*) at line 1 column \d+$/s, '$1')
+  .replace(/` \("\w+": [^)]*\)/g, '`')
+  .replace(/(?<=[.:]) [^.:]*--[\w-]+[^.:(]* \("\w+": .*/s, '')
+  .replace(/:$/, '.')
+  .replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase())
+
 export class ServerError extends Error {
   constructor(status, code, message, details = {}) {
     super(message || code || `The server responded with status ${status}.`)
@@ -56,6 +65,7 @@ export const errorOf = (status, body) => {
     // The errors about service accounts have the form of MinIO's admin API.
     const { error, Code, Message } = JSON.parse(body)
     ;({ code, message, details } = error ?? { code: Code, message: Message })
+    message = forPeople(message)
   } else if (body.includes('<Error')) {
     const error = parse(body)
     code = text(error, 'Code')
@@ -64,12 +74,6 @@ export const errorOf = (status, body) => {
   }
   if (ENDED.includes(code)) window.dispatchEvent(new CustomEvent('signedout'))
   return new ServerError(status, code, message, details)
-}
-
-const check = async (response) => {
-  renew()
-  if (response.ok) return response
-  throw errorOf(response.status, await response.text())
 }
 
 const send = async (path, { headers, ...request } = {}) => {
@@ -81,7 +85,10 @@ const send = async (path, { headers, ...request } = {}) => {
     if (error.name === 'AbortError') throw error
     throw new ServerError(0, '', 'The server cannot be reached.')
   }
-  return check(response)
+  // The health check runs for as long as the tab is open, and must not keep the session alive.
+  if (!path.startsWith('/session')) renew()
+  if (response.ok) return response
+  throw errorOf(response.status, await response.text())
 }
 
 // Sends a request to the JSON API, or to the console itself.
@@ -124,6 +131,12 @@ export const unless = async (codes, answer) => {
     throw error
   }
 }
+
+// Returns whether a bucket exists, in any account. A refusal shows that it does.
+export const bucketExists = (bucket) => s3('HEAD', bucket).then(() => true, (error) => {
+  if (![400, 403, 404].includes(error.status)) throw error
+  return error.status === 403
+})
 
 const TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
   let sum = byte

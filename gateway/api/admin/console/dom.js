@@ -1,5 +1,7 @@
 // Builds the document. Text always becomes text nodes, and nothing is parsed as markup.
 
+import { keepingPlace } from './redraw.js'
+
 const SVG = 'http://www.w3.org/2000/svg'
 
 // Sets attributes. Functions become listeners, and `undefined`, `null` and `false` leave an attribute out.
@@ -36,15 +38,8 @@ export const show = (element, ...children) => {
   return fill(element, children)
 }
 
-const controls = (element) => [...element.querySelectorAll('a, button, input, select, textarea, [tabindex]')]
-
-// Like `show`, for a part of the page that changes by itself. The focus stays where it is.
-export const refresh = (element, ...children) => {
-  const focused = controls(element).indexOf(document.activeElement)
-  show(element, ...children)
-  if (focused >= 0) controls(element)[focused]?.focus({ preventScroll: true })
-  return element
-}
+// Like `show`, for a part of the page that changes by itself. Scrolling, focus and selected text stay where they are.
+export const refresh = (element, ...children) => keepingPlace(element, () => show(element, ...children))
 
 const ICONS = {
   bucket: 'M3 5h14l-2 11H5z M3 5c0-1.4 3-2 7-2s7 .6 7 2',
@@ -144,15 +139,44 @@ export const tell = (message, kind = '') => {
   setTimeout(() => shown.remove(), kind === 'bad' ? 12_000 : 4_000)
 }
 
+// An invalid value. Buttons and dialogs show the message at the input, until the user edits the form.
+export class FieldError extends Error {
+  constructor(input, message) {
+    super(message)
+    this.input = input
+  }
+
+  show() {
+    const { input } = this
+    const note = h('p', { class: 'small bad', role: 'alert', id: `error-${++counter}` }, this.message)
+    const clear = () => {
+      note.remove()
+      input.removeAttribute('aria-invalid')
+      input.removeAttribute('aria-errormessage')
+    }
+    clearFieldError()
+    clearFieldError = clear
+    document.addEventListener('input', clear, { once: true })
+    assign(input, { 'aria-invalid': 'true', 'aria-errormessage': note.id })
+    // The inputs of a row stay side by side.
+    const row = input.closest('.right, .picker, .choices') ?? input.closest('.check') ?? input
+    row.after(note)
+    input.focus()
+  }
+}
+
+let clearFieldError = () => undefined
+
 export const fail = (error) => {
   if (error?.name === 'AbortError') return
+  if (error instanceof FieldError && error.input.isConnected) return error.show()
   console.error(error)
   tell(error?.message || String(error), 'bad')
 }
 
 // Opens a dialog. `submit` runs when the user confirms, and the dialog stays open if it fails. Resolves to the result of
-// `submit`, or to undefined if the user cancels.
-export const ask = ({ title, content = [], confirm = 'Save', danger = false, wide = false, submit = () => true }) =>
+// `submit`, or to undefined if the user cancels. A dialog that `isFinal` shows something for the last time, and ignores Escape.
+export const ask = ({ title, content = [], confirm = 'Save', danger = false, wide = false, isFinal = false, submit = () => true }) =>
   new Promise((resolve) => {
     let result
     const main = h('button', { type: 'submit', class: danger ? 'main danger' : 'main' }, confirm)
@@ -162,7 +186,9 @@ export const ask = ({ title, content = [], confirm = 'Save', danger = false, wid
     const form = h('form', {}, h('h2', { id }, title), content, trouble,
       h('div', { class: 'actions' },
         h('button', { type: 'button', onclick: () => dialog.close() }, confirm ? 'Cancel' : 'Close'), confirm && main))
-    const dialog = h('dialog', { class: wide ? 'wide' : undefined, 'aria-labelledby': id }, form)
+    const dialog = h('dialog', { class: wide ? 'wide' : undefined, 'aria-labelledby': id, closedby: isFinal && 'none' }, form)
+    // Safari does not know `closedby`.
+    if (isFinal) dialog.addEventListener('keydown', (event) => event.key === 'Escape' && event.preventDefault())
     form.addEventListener('submit', async (event) => {
       event.preventDefault()
       if (main.hasAttribute('aria-disabled')) return
@@ -172,7 +198,8 @@ export const ask = ({ title, content = [], confirm = 'Save', danger = false, wid
         result = await submit(form)
         dialog.close()
       } catch (error) {
-        show(trouble, error.message).hidden = false
+        if (error instanceof FieldError) error.show()
+        else if (error.name !== 'AbortError') show(trouble, error.message).hidden = false
       } finally {
         main.removeAttribute('aria-disabled')
       }
@@ -189,6 +216,11 @@ export const ask = ({ title, content = [], confirm = 'Save', danger = false, wid
 // Asks before something that cannot be undone.
 export const sure = (title, text, confirm, submit, { danger = true } = {}) =>
   ask({ title, content: h('p', {}, text), confirm, danger, submit })
+
+// Asks in the middle of an action. If the user declines, the action ends without a message, and its form stays open.
+export const confirmed = async (title, text, confirm) => {
+  if (!await sure(title, text, confirm)) throw new DOMException('The user has cancelled the action.', 'AbortError')
+}
 
 export const copy = async (text) => {
   if (navigator.clipboard) {
@@ -213,7 +245,7 @@ export const command = (text) =>
 export const table = (label, columns, rows) =>
   h('div', { class: 'card scroll' }, h('table', { 'aria-label': label },
     h('thead', {}, h('tr', {}, columns.map(([title, , kind]) => h('th', { scope: 'col', class: kind }, title)))),
-    h('tbody', {}, rows.map((row) => h('tr', {}, columns.map(([, cell, kind]) => h('td', { class: kind }, cell(row))))))))
+    h('tbody', {}, rows.map((row) => h('tr', {}, columns.map(([title, cell, kind]) => h('td', { class: kind, 'data-title': title }, cell(row))))))))
 
 // Shows one value in a list of the class `tiles`.
 export const tile = (title, value, hint, kind) =>
