@@ -2,7 +2,7 @@
 
 import { json, plain } from './api.js'
 import { ask, button, fail, h, show, table, tell } from './dom.js'
-import { number } from './format.js'
+import { number, plural } from './format.js'
 
 // A huge folder takes too long to count. After this time, the user may decide by the counts so far.
 const COUNTING_TIMEOUT = 5_000
@@ -13,6 +13,22 @@ export const REASONS_MAX = 200
 // The pauses between the questions about a job grow from the first of these times to the second.
 const [POLL_MIN, POLL_MAX] = [250, 10_000]
 export const ENDED = ['done', 'failed', 'cancelled']
+// Objects that the browser changes at the same time.
+const AT_ONCE = 6
+
+// Returns whether a gateway still works on a paused or cancelled job, whose counts are therefore not final.
+export const isStopping = (job) => job.status === 'pausing' || (job.status === 'cancelled' && Boolean(job.gateway))
+
+const hasStopped = (job) => (ENDED.includes(job.status) || job.status === 'paused') && !isStopping(job)
+
+// Calls an asynchronous function for each item, a few at a time.
+export const forEach = async (items, action) => {
+  for (let at = 0; at < items.length; at += AT_ONCE) {
+    // A failure must wait for the other items, which are counted only when they end.
+    const failure = (await Promise.allSettled(items.slice(at, at + AT_ONCE).map(action))).find(({ status }) => status === 'rejected')
+    if (failure) throw failure.reason
+  }
+}
 
 // Creates a list of counts. A count is [number, text, class], and is left out if it is zero and has a class.
 export const counts = (...all) => h('ul', { class: 'counts' }, all.filter(([count, , kind]) => count > 0 || !kind)
@@ -95,6 +111,11 @@ export class Outcome {
     return !this.failed && !this.reasons.length && !this.problems.length
   }
 
+  // Writes a count of the result, which says so if more may have been changed.
+  counted(count, noun) {
+    return `${this.isUndercounted ? 'At least ' : ''}${plural(count, noun)}`
+  }
+
   // Notes an object that stays as it is on purpose.
   keep(key, reason) {
     if (this.reasons.length < REASONS_MAX) this.reasons.push({ key, reason })
@@ -121,6 +142,8 @@ export class Outcome {
       await work
     } catch (error) {
       this.problems.push(`The operation may be incomplete. ${error.message}`)
+      // A request without an answer may have had its effect.
+      this.isUndercounted = true
       this.isSignedOut ||= error.status === 401
     }
   }
@@ -128,7 +151,7 @@ export class Outcome {
   // Waits for the end of a job, also while the user is on other pages. Notes its failures, and returns the job.
   async follow({ name }) {
     let job
-    for (let pause = POLL_MIN; !ENDED.includes(job?.status) && job?.status !== 'paused'; pause = Math.min(POLL_MAX, pause * 1.3)) {
+    for (let pause = POLL_MIN; !job || !hasStopped(job); pause = Math.min(POLL_MAX, pause * 1.3)) {
       await new Promise((resolve) => setTimeout(resolve, pause))
       try {
         job = await json('GET', `/v1/jobs/${encodeURIComponent(name)}`)
@@ -138,6 +161,8 @@ export class Outcome {
       }
     }
     if (job.status !== 'done' || job.problem) this.problems.push(`Job ${name} is ${job.status}${job.problem ? `: ${job.problem}` : '.'}`)
+    if (job.undercounted) this.problems.push(`Job ${name} was interrupted, and may have changed more objects than it has counted.`)
+    this.isUndercounted ||= job.undercounted
     this.failed += job.failures
     if (job.failures + job.kept > 0) (await jobReport(job)).reasons.forEach(({ key, reason }) => this.keep(key, reason))
     return job
@@ -156,7 +181,7 @@ export class Outcome {
       this.reasons.length > 0 && reasonTable(this.reasons),
       this.reasons.length === REASONS_MAX && h('p', { class: 'quiet small' }, `Only the first ${REASONS_MAX} objects are listed.`),
     ]
-    ask({ title: 'Not everything was done', wide: true, confirm: '', content }).catch(fail)
+    ask({ title: this.isUndercounted ? 'The result is uncertain' : 'Not everything was done', wide: true, confirm: '', content }).catch(fail)
   }
 }
 

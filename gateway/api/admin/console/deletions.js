@@ -88,7 +88,7 @@ class Deletion extends Outcome {
     const what = prefixes.length > 1 ? plural(prefixes.length, 'folder') : prefixes[0] || this.bucket
     if (prefixes.length) tell(`Deleting ${what}. ${mayRunJobs(session) ? 'You can close this page.' : 'Keep the console open until this is done.'}`)
     await Promise.all(prefixes.map((prefix) => this.finish(this.deletePrefix(prefix, session))))
-    this.report(`${plural(this.deleted, this.hasVersions ? 'version' : 'object')} deleted`)
+    this.report(`${this.counted(this.deleted, this.hasVersions ? 'version' : 'object')} deleted`)
   }
 }
 

@@ -1,10 +1,11 @@
 // Long-running work, with its progress.
 
 import { json, operates } from './api.js'
-import { ENDED, jobReport, REASONS_MAX, reasonTable } from './bulk.js'
-import { ask, button, check, empty, fail, h, refresh, show, sure, table, tell } from './dom.js'
+import { ENDED, isStopping, jobReport, REASONS_MAX, reasonTable } from './bulk.js'
+import { ask, button, check, empty, fail, h, show, sure, table, tell } from './dom.js'
 import { snapshotOf } from './folders.js'
 import { bytes, duration, number, plural, pointInTime, time } from './format.js'
+import { live } from './live.js'
 
 const EVERY = 2_000
 const KINDS = { done: 'good', failed: 'bad', cancelled: '', running: 'warn' }
@@ -29,18 +30,15 @@ const times = ({ submitted, ended }) => {
 }
 
 // Tells the state of a job. One that is done can have failed for some objects.
-const state = ({ status, failures }) => {
+const state = (job) => {
+  const { failures } = job
+  const status = job.status === 'cancelled' && isStopping(job) ? 'cancelling' : job.status
   const hasFailures = status === 'done' && failures > 0
   return h('span', { class: `badge ${hasFailures ? 'bad' : KINDS[status] ?? ''}` }, hasFailures ? 'done with failures' : status.replace('resting', 'idle'))
 }
 
 // Whether this is a task of the store itself that has nothing to do and nothing to report.
 const isIdleTask = (job) => job.status === 'resting' && !job.submitter && !job.bucket && !job.problem && !job.failures && !job.bytes_left
-
-const wait = (signal) => new Promise((resolve) => {
-  const timer = setTimeout(resolve, EVERY)
-  signal.addEventListener('abort', () => { clearTimeout(timer); resolve() }, { once: true })
-})
 
 // Repair and balancing count the bytes that are left.
 const toGo = (job) => {
@@ -59,7 +57,7 @@ const progress = (job) => {
   const skipped = job.kind === 'move' && job.skipped > 0 && `${number(job.skipped)} skipped`
   const changes = [[job.replaced, 'replaced'], [job.deleted, 'deleted'], [job.kept, 'left unchanged'], [job.failures, 'failed']]
     .map(([count, what]) => count > 0 && `${number(count)} ${what}`)
-  const more = [job.bytes > 0 && bytes(job.bytes), skipped, ...changes, job.undercounted && 'possibly more', left].filter(Boolean)
+  const more = [job.bytes > 0 && bytes(job.bytes), skipped, ...changes, (job.undercounted || isStopping(job)) && 'possibly more', left].filter(Boolean)
   return h('div', { class: 'usage' }, h('span', {}, [count, ...more].map((part, index) => [index > 0 && ' · ', h('span', { class: 'unbroken' }, part)])),
     job.expected > 0 && !ENDED.includes(job.status) && h('progress', { max: job.expected, value: String(looked), 'aria-label': count }),
     job.problem && h('span', { class: 'small bad wrap' }, job.problem))
@@ -91,8 +89,8 @@ const details = (job) => ask({
 export const open = async ({ main, session, signal }) => {
   const place = h('div')
   const steer = async (job, change) => {
-    await json('POST', `/v1/jobs/${job.name}/${change}`)
-    tell(`${job.name}: ${{ pause: 'paused', resume: 'resumed', cancel: 'cancelled' }[change]}`)
+    const steered = await json('POST', `/v1/jobs/${job.name}/${change}`)
+    tell(`${job.name}: ${isStopping(steered) ? 'stopping' : { pause: 'paused', resume: 'resumed', cancel: 'cancelled' }[change]}`)
     await draw()
   }
   const actions = (job) => {
@@ -115,24 +113,13 @@ export const open = async ({ main, session, signal }) => {
     ['Actions', actions, 'number'],
   ]
   const idle = check('Show idle background tasks', { onchange: () => draw().catch(fail) })
-  let last
-  const draw = async () => {
+  const draw = live(place, async () => {
     const { jobs: all } = await json('GET', '/v1/jobs', undefined, signal)
-    const jobs = all.filter((job) => idle.control.checked || !isIdleTask(job))
+    const jobs = all.filter((job) => idle.querySelector('input').checked || !isIdleTask(job))
     idle.hidden = !all.some(isIdleTask)
-    const state = JSON.stringify(jobs)
-    if (state === last) return
-    last = state
-    refresh(place, jobs.length ? table('Jobs', columns, jobs) : h('div', { class: 'card' }, empty('There are no jobs.')))
-  }
+    return jobs.length ? table('Jobs', columns, jobs) : h('div', { class: 'card' }, empty('There are no jobs.'))
+  }, { signal, every: EVERY, isMonitor: true })
   show(main, h('div', { class: 'head' }, h('div', {}, h('h1', {}, 'Jobs'),
     h('p', { class: 'quiet' }, 'Batch operations and background work. Jobs keep running when you close this page.')), idle), place)
   await draw()
-  const follow = async () => {
-    for (await wait(signal); !signal.aborted; await wait(signal)) {
-      // A server that restarts is asked again.
-      await draw().catch(() => undefined)
-    }
-  }
-  follow()
 }

@@ -6,10 +6,11 @@ import { all, text } from './xml.js'
 // Pages of 1,000 names that are read to count them.
 const COUNTED_PAGES = 10
 
-const decode = (name) => decodeURIComponent(name.replaceAll('+', ' '))
+// Decodes a name in a listing with `encoding-type=url`.
+export const decodeKey = (name) => decodeURIComponent(name.replaceAll('+', ' '))
 
 const describe = (object) => ({
-  key: decode(text(object, 'Key')),
+  key: decodeKey(text(object, 'Key')),
   version: text(object, 'VersionId'),
   size: Number(text(object, 'Size')),
   time: text(object, 'LastModified'),
@@ -25,10 +26,10 @@ export const readPage = async ({ bucket, prefix, delimiter = '', versions, asOf,
   const page = await xml('GET', bucket, '', { query, signal, headers: past(asOf) })
   const names = versions ? ['Version', 'DeleteMarker'] : ['Contents']
   const following = versions
-    ? { 'key-marker': decode(text(page, 'NextKeyMarker')), 'version-id-marker': text(page, 'NextVersionIdMarker') }
+    ? { 'key-marker': decodeKey(text(page, 'NextKeyMarker')), 'version-id-marker': text(page, 'NextVersionIdMarker') }
     : { 'continuation-token': text(page, 'NextContinuationToken') }
   return {
-    folders: all(page, 'CommonPrefixes').map((folder) => ({ folder: decode(text(folder, 'Prefix')) })),
+    folders: all(page, 'CommonPrefixes').map((folder) => ({ folder: decodeKey(text(folder, 'Prefix')) })),
     objects: [...page.children].filter((child) => names.includes(child.localName)).map(describe),
     next: text(page, 'IsTruncated') === 'true' ? following : undefined,
   }

@@ -4,9 +4,9 @@ import { readPage } from './listing.js'
 
 // Names that a list holds at the same time. Browsers limit the height of a page.
 export const NAMES_MAX = 200_000
-// Folders with up to this many names are searched here, for any part of a name and in any letter case. The server only
-// finds the beginning of a name.
-const SEARCHED_MAX = 10_000
+// Folders are searched here, for any part of a name and in any letter case. After this many names, the names that begin with
+// the text come first, because the server finds them at once.
+const SEARCHED_FIRST = 10_000
 
 export const nameOf = (item) => item.folder ?? item.key
 
@@ -29,7 +29,7 @@ export class Names {
   constructor(wanted) {
     Object.assign(this, wanted)
     this.control = new AbortController()
-    this.next = {}
+    this.next = true
   }
 
   stop() {
@@ -48,39 +48,62 @@ export class Names {
   }
 
   async page() {
-    if (this.text && this.isLong === undefined) {
-      const found = await this.search()
-      this.isLong = !found
-      if (found) return found
-      this.next = {}
+    this.pages ??= this.text ? this.search() : this.read(this.folder)
+    const { value, done } = await this.pages.next()
+    if (done) this.next = undefined
+    return value
+  }
+
+  readPage(prefix, next) {
+    const { bucket, versions, asOf } = this
+    return readPage({ bucket, prefix, delimiter: '/', versions, asOf, next }, this.control.signal)
+  }
+
+  // Yields the names with a prefix page by page, and returns the last page.
+  async* read(prefix) {
+    for (let next = {}; ;) {
+      const page = await this.readPage(prefix, next)
+      this.first ??= { prefix, page: JSON.stringify([page.folders, page.objects]) }
+      // Older versions are in the details of their object. The list has the newest state of each name.
+      const items = [...page.folders, ...page.objects.filter((object) => object.latest && object.key !== this.folder)]
+      if (!page.next) return items
+      yield items
+      next = page.next
     }
-    return this.read(this.folder + this.text)
   }
 
-  async read(prefix) {
-    const { bucket, versions, asOf, next } = this
-    const page = await readPage({ bucket, prefix, delimiter: '/', versions, asOf, next }, this.control.signal)
-    this.next = page.next
-    // Older versions are in the details of their object. The list has the newest state of each name.
-    return [...page.folders, ...page.objects.filter((object) => object.latest && object.key !== this.folder)]
+  // Returns whether the first page of names is different now.
+  async hasChanged() {
+    if (!this.first) return false
+    const page = await this.readPage(this.first.prefix, {})
+    return JSON.stringify([page.folders, page.objects]) !== this.first.page
   }
 
-  // Searches the folder. Returns undefined if it is long, or if the user may only list names that begin with some text.
-  async search() {
-    const text = this.text.toLowerCase()
-    const found = []
+  // Like `read`, for the names that contain the text. `isDenied` and `isCut` tell why only beginnings of names were found.
+  async* search() {
+    const [text, prefix] = [this.text.toLowerCase(), this.folder + this.text]
+    const folder = this.read(this.folder)
     let count = 0
-    while (this.next) {
-      if (count >= SEARCHED_MAX) return undefined
-      try {
-        const items = await this.read(this.folder)
-        count += items.length
-        found.push(...items.filter((item) => nameOf(item).slice(this.folder.length).toLowerCase().includes(text)))
-      } catch (error) {
-        if (error.code === 'AccessDenied') return undefined
-        throw error
-      }
+    let isComplete = false
+    const searchPage = async () => {
+      const { value, done } = await folder.next()
+      count += value.length
+      isComplete = done
+      return value.filter((item) => nameOf(item).slice(this.folder.length).toLowerCase().includes(text))
     }
-    return found
+    const found = []
+    try {
+      while (!isComplete && count < SEARCHED_FIRST) found.push(...await searchPage())
+    } catch (error) {
+      if (error.code !== 'AccessDenied') throw error
+      this.isDenied = true
+      return yield* this.read(prefix)
+    }
+    if (isComplete) return found
+    const isOther = (item) => !nameOf(item).startsWith(prefix)
+    yield [...yield* this.read(prefix), ...found.filter(isOther)]
+    while (!isComplete && count < NAMES_MAX) yield (await searchPage()).filter(isOther)
+    this.isCut = !isComplete
+    return []
   }
 }

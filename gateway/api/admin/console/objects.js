@@ -1,20 +1,23 @@
 // The objects of a bucket, as folders and files.
 
-import { allowed, link } from './api.js'
+import { allowed, json, link } from './api.js'
 import { downloadArchive } from './archives.js'
 import { mayRunJobs } from './bulk.js'
 import { Matches, measure } from './catalog.js'
-import { button, empty, fail, h, icon, show, tell } from './dom.js'
+import { button, empty, fail, h, icon, refresh, show, tell } from './dom.js'
 import { deleteObjects } from './deletions.js'
 import { details } from './details.js'
 import { acceptFiles, chosenFiles } from './files.js'
 import { accessBadge, address, anonymousAccess, createFolder, crumbs, row, snapshotOf } from './folders.js'
 import { bytes, number, plural } from './format.js'
+import { live, watch } from './live.js'
+import { copyItems, moveItems } from './moves.js'
 import { NAMES_MAX, nameOf, Names } from './names.js'
 import { timeChooser, versionAt } from './past.js'
 import { mayRename, renameFolder, renameObject } from './renames.js'
-import { restoreFolderAt, restoreObjects, restoreObjectsAt } from './restores.js'
-import { upload } from './uploads.js'
+import { restoreAt, restoreDeleted } from './restores.js'
+import { showUnfinished, unfinishedUploads } from './unfinished_uploads.js'
+import { isQueued, upload } from './uploads.js'
 import { VirtualList } from './virtual_list.js'
 
 const ON_OBJECTS = [
@@ -28,16 +31,20 @@ const SETTINGS = [
 ]
 const ON_BUCKET = [...SETTINGS, 's3:GetBucketObjectLockConfiguration', 's3:ListBucketVersions', 'cairn:ReadChanges']
 
-// Returns the folder with the name of the user, if the user can read objects there.
-const homeFolder = async (bucket, { arn, person }) => {
+// Returns the folders that the user's policies name, or else a readable folder with the name of the user.
+const homeFolders = async (bucket, { arn, person }) => {
+  const { folders } = await json('POST', '/v1/permissions', { actions: ['s3:ListBucket'], bucket })
+  if (folders) return folders
   const names = person ? [person.name, person.subject] : [arn.split('/').pop()]
   for (const name of names) {
     // A name that is no valid key has no folder.
     const may = await allowed(['s3:GetObject'], { bucket, key: `${name}/*` }).catch(() => new Set())
-    if (may.size) return `${name}/`
+    if (may.size) return [`${name}/`]
   }
   return undefined
 }
+
+const mayRestore = (may) => may.has('s3:GetObjectVersion') && may.has('s3:PutObject')
 
 class Browser {
   constructor({ main, session, signal, parameters }, may, home) {
@@ -72,6 +79,7 @@ class Browser {
     this.time = h('div', { hidden: true })
     if (may.has('s3:PutObject')) acceptFiles(main, this.card, (files) => this.upload(files))
     window.addEventListener('uploaded', ({ detail }) => detail === this.bucket && this.expire(), { signal })
+    watch(this.card, () => this.checkForChanges(), { signal })
   }
 
   // The titles sort the list, and the box before them selects all of it.
@@ -97,9 +105,17 @@ class Browser {
     return { element: h('div', { class: 'row titles' }, box, name, h('span', { class: 'count' }, 'Objects'), others), box }
   }
 
+  // Compares only the first page of names, which bounds the cost. The past does not change.
+  async checkForChanges() {
+    const { names } = this
+    if (this.asOf || this.busy || this.isOld) return
+    const hasChanged = await names.hasChanged?.().catch((error) => { if (names === this.names) throw error })
+    if (hasChanged && names === this.names) await this.expire()
+  }
+
   // Shows new objects, unless this would disturb the user.
   expire() {
-    const isInUse = this.list.chosen.size > 0 || this.list.element.scrollTop > 0
+    const isInUse = this.list.chosen.size > 0 || this.list.element.scrollTop > 0 || (this.list.active > 0 && document.activeElement === this.list.element)
     if (!isInUse) return this.reload()
     this.isOld = true
     return this.select()
@@ -110,7 +126,23 @@ class Browser {
     this.measuring?.abort()
     this.measuring = undefined
     this.sizes.clear()
+    // The list is of use without them, and reports a server that is away.
+    this.findUnfinished().catch(() => undefined)
     return this.readNames()
+  }
+
+  async findUnfinished() {
+    if (!this.may.has('s3:PutObject') || snapshotOf(this.bucket)) return
+    this.unfinished = await unfinishedUploads(this.bucket, this.folder)
+    if (!this.list.chosen.size) this.select()
+  }
+
+  // Offers the unfinished uploads, except those in the panel of uploads.
+  unfinishedButton() {
+    const uploads = this.unfinished?.uploads.filter(({ id }) => !isQueued(id)) ?? []
+    const resume = (key, file) => upload(this.bucket, '', [[key, file]], this.session.caller.arn)
+    const label = `${this.unfinished?.hasMore ? 'More than ' : ''}${plural(uploads.length, 'unfinished upload')}`
+    return uploads.length > 0 && button(label, () => showUnfinished(uploads, resume).then(() => this.findUnfinished()), { kind: 'plain', picture: 'upload' })
   }
 
   // The list is of use without the sizes, which a user who may list only single folders does not get.
@@ -172,8 +204,8 @@ class Browser {
     if (problem?.code === 'AccessDenied' && this.isDeep) {
       show(this.nothing, empty('You do not have permission to list all subfolders of this folder.'))
     } else if (problem?.code === 'AccessDenied' && this.home) {
-      const home = h('a', { class: 'button', href: address(this.bucket, this.home) }, `Open ${this.home}`)
-      show(this.nothing, empty('You do not have permission to list the whole bucket, but you have access to a folder in it.', home))
+      const home = h('div', { class: 'actions' }, this.home.map((folder) => h('a', { class: 'button', href: address(this.bucket, folder) }, `Open ${folder}`)))
+      show(this.nothing, empty('You do not have permission to list the whole bucket, but you have access to these folders.', home))
     } else if (problem?.code === 'AccessDenied') {
       show(this.nothing, empty('You do not have permission to list this folder. If your access is limited to a prefix, type that prefix.'))
     } else if (problem) {
@@ -182,7 +214,7 @@ class Browser {
       const place = this.folder ? 'This folder is empty.' : 'This bucket is empty.'
       const hint = this.may.has('s3:PutObject') && !this.asOf ? ' Drop files or folders here to upload them.' : ''
       const then = this.asOf ? 'There was nothing here at the selected time.' : place + hint
-      show(this.nothing, empty(text ? `No name ${names.isLong ? 'begins with' : 'contains'} this text.` : then))
+      show(this.nothing, empty(text ? `No name ${names.isDenied || names.isCut ? 'begins with' : 'contains'} this text.` : then))
     }
   }
 
@@ -192,23 +224,28 @@ class Browser {
     this.explain()
     this.titles.box.checked = chosen.size > 0 && chosen.size === items.length
     this.titles.box.indeterminate = chosen.size > 0 && chosen.size < items.length
-    if (chosen.size) show(this.bar, this.actions([...chosen]))
-    else show(this.bar, this.summary())
+    const [status, ...buttons] = chosen.size ? this.actions([...chosen]) : this.summary()
+    refresh(this.bar, status, this.isOld && button('Show changes', () => this.reload(), { picture: 'refresh' }), buttons)
   }
 
   // What can be done with chosen items.
   actions(found) {
     const { may, list, asOf } = this
-    const [gone, stored] = [found.filter((item) => item.gone), found.filter((item) => !item.gone)]
+    const stored = found.filter((item) => !item.gone)
+    // A listing does not tell whether a folder has deleted objects.
+    const restorable = this.versions && !asOf ? found.filter((item) => item.gone || item.folder !== undefined) : []
+    const isCurrent = !asOf && stored.length === found.length
     const files = stored.filter((item) => item.key)
     const sizes = files.reduce((sum, { size }) => sum + size, 0)
     const mayRead = may.has(asOf ? 's3:GetObjectVersion' : 's3:GetObject')
     return [
       h('span', { class: 'grow', role: 'status' }, `${plural(found.length, 'item')} selected${sizes ? `, ${bytes(sizes)} in files` : ''}`),
       stored.length > 0 && mayRead && button('Download', () => this.download(stored), { picture: 'download' }),
-      asOf && files.length > 0 && may.has('s3:PutObject') && button('Restore', () => restoreObjectsAt(this.bucket, files, asOf)),
-      gone.length > 0 && may.has('s3:DeleteObjectVersion') && button('Restore', () => this.restore(gone)),
-      !asOf && found.length === 1 && !gone.length && mayRename(may) && button('Rename', () => this.rename(found[0]), { picture: 'rename' }),
+      asOf && mayRestore(may) && (files.length === found.length || mayRunJobs(this.session)) && button('Restore', () => restoreAt(this.bucket, found, asOf)),
+      restorable.length > 0 && mayRestore(may) && button('Restore', () => this.restore(restorable)),
+      isCurrent && mayRead && button('Copy', () => this.relocate(copyItems, found), { picture: 'copy' }),
+      isCurrent && mayRename(may) && button('Move', () => this.relocate(moveItems, found), { picture: 'folder' }),
+      isCurrent && found.length === 1 && mayRename(may) && button('Rename', () => this.rename(found[0]), { picture: 'rename' }),
       !asOf && stored.length > 0 && may.has('s3:DeleteObject') && button('Delete', () => this.remove(stored), { kind: 'danger', picture: 'trash' }),
       button('Clear', () => { list.chosen.clear(); list.draw(); this.select() }, { kind: 'plain' }),
     ]
@@ -222,13 +259,18 @@ class Browser {
     const isFull = length >= NAMES_MAX && names.next
     const loading = this.loaded ? `Loading… ${number(this.loaded)}` : 'Loading…'
     const hint = isFull ? `Showing the first ${count.replace(' so far', '')}. Type part of a name to find others.` : this.busy ? loading : total ?? count
-    const lacking = names.isImporting ? ' (imported objects only)' : ''
+    const lacking = [
+      names.isImporting && ' (imported objects only)',
+      names.isDenied && ' (only names that begin with the text, because you cannot list the whole folder)',
+      names.isCut && ` (after the first ${number(NAMES_MAX)} names, only names that begin with the text; Subfolders searches all)`,
+    ].filter(Boolean).join('')
     const mayRead = may.has(asOf ? 's3:GetObjectVersion' : 's3:GetObject')
     const canRestore = asOf && may.has('s3:PutObject') && mayRunJobs(session)
     return [
       h('span', { class: 'quiet grow', role: 'status' }, this.problem ? '' : hint + lacking),
-      this.isOld && button('Show new objects', () => this.reload()),
-      canRestore && button('Restore everything', () => restoreFolderAt(this.bucket, this.folder, asOf)),
+      !asOf && this.unfinishedButton(),
+      !asOf && this.versions && length > 0 && !this.text && mayRestore(may) && button('Restore deleted objects', () => this.restore([{ folder: this.folder }])),
+      canRestore && button('Restore everything', () => restoreAt(this.bucket, [{ folder: this.folder }], asOf)),
       length > 0 && !this.text && mayRead && button('Download all', () => this.archive([{ folder: this.folder }]), { kind: 'plain', picture: 'download' }),
     ]
   }
@@ -302,6 +344,12 @@ class Browser {
     await changed()
   }
 
+  // `begin` asks where to copy or move the items.
+  async relocate(begin, items) {
+    const { bucket, folder, session, signal } = this
+    if (await begin({ bucket, folder, items }, { session, changed: () => !signal.aborted && this.reload() })) this.close()
+  }
+
   async remove(items) {
     const { session, may, signal } = this
     const changed = () => !signal.aborted && this.reload()
@@ -311,7 +359,7 @@ class Browser {
   }
 
   async restore(items) {
-    if (await restoreObjects(this.bucket, items)) await this.reload()
+    if (await restoreDeleted(this.bucket, items) && !this.signal.aborted) await this.reload()
   }
 
   upload(files) {
@@ -328,11 +376,14 @@ class Browser {
     let typing
     search.addEventListener('input', () => {
       clearTimeout(typing)
-      typing = setTimeout(() => {
+      typing = setTimeout(async () => {
         this.text = search.value
         this.hideDetails()
         this.remember()
-        this.readNames()
+        await this.readNames()
+        // A user who has typed the only folder that it may list needs the permissions of that folder.
+        const isOwnFolder = this.names.isDenied && this.text.endsWith('/') && !this.problem && !this.busy && search.value === this.text
+        if (isOwnFolder && !this.signal.aborted) window.dispatchEvent(new Event('hashchange'))
       }, 250)
     })
     search.addEventListener('keydown', ({ key }) => key === 'ArrowDown' && this.list.element.focus())
@@ -377,7 +428,10 @@ class Browser {
     const place = h('div', { class: 'place' }, this.path)
     const isBucket = !snapshotOf(bucket)
     // The list is of use without the badge.
-    if (isBucket && may.has('s3:GetBucketPolicy')) anonymousAccess(bucket, signal).then((report) => place.append(accessBadge(report)), () => undefined)
+    if (isBucket && may.has('s3:GetBucketPolicy')) {
+      const badge = place.appendChild(h('span'))
+      live(badge, async () => accessBadge(await anonymousAccess(bucket, signal)), { signal })().catch(() => undefined)
+    }
     const goTo = (page, title) => h('a', { class: 'button plain', href: `#/${page}?${new URLSearchParams({ bucket })}` }, icon(page), title)
     return h('div', { class: 'head' }, place, h('div', { class: 'actions' },
       button('Refresh', () => this.reload(), { kind: 'plain', picture: 'refresh' }),
@@ -430,7 +484,7 @@ export const open = async (page) => {
   const key = `${page.parameters.get('prefix') ?? ''}*`
   const answers = [allowed(ON_OBJECTS, { bucket, key }), allowed(ON_BUCKET, { bucket })]
   const may = new Set((await Promise.all(answers)).flatMap((answer) => [...answer]))
-  const home = key === '*' && !may.has('s3:GetObject') && await homeFolder(bucket, page.session.caller)
+  const home = key === '*' && !may.has('s3:GetObject') && await homeFolders(bucket, page.session.caller)
   const browser = new Browser(page, may, home)
   show(page.main, browser.head(), browser.place)
   const reading = browser.travel(browser.asOf)

@@ -1,45 +1,94 @@
 // Restores deleted objects, and the state that objects, folders and buckets had at a time or in a snapshot.
 
 import { json } from './api.js'
-import { askWithCounts, counts, Outcome, REASONS_MAX, reasonTable } from './bulk.js'
-import { deleteVersion } from './deletions.js'
-import { fail, h, sure, tell } from './dom.js'
-import { number, plural, pointInTime } from './format.js'
-import { history } from './listing.js'
+import { askWithCounts, counts, forEach, Outcome, REASONS_MAX, reasonTable } from './bulk.js'
+import { fail, field, h, sure, tell } from './dom.js'
+import { exactTime, number, plural, pointInTime } from './format.js'
+import { history, pages } from './listing.js'
+import { nameOf } from './names.js'
 import { restoreVersion, versionAt } from './past.js'
 
-// Asks, and restores selected objects from here, each with `restore`. Returns whether the user has agreed.
-const restoreEach = async (objects, question, restore) => {
+// Restores objects from here. `found` yields lists of objects, and `restore` gets each object.
+const restoreEach = async (found, restore) => {
   const outcome = new Outcome()
   let restored = 0
   const work = async () => {
-    for (const object of objects) await outcome.attempt(object.key, async () => { await restore(object); restored += 1 })
+    for await (const objects of found) {
+      await forEach(objects, (object) => outcome.attempt(object.key, async () => { await restore(object); restored += 1 }))
+    }
   }
-  const submit = () => outcome.finish(work()).then(() => true)
-  if (!await sure(`Restore ${plural(objects.length, 'object')}?`, question, 'Restore', submit, { danger: false })) return false
-  outcome.report(`${plural(restored, 'object')} restored`)
+  await outcome.finish(work())
+  outcome.report(`${outcome.counted(restored, 'object')} restored`)
+}
+
+// Yields the deleted objects among some items and in their folders, each with its newest delete `marker`, the `version` below
+// its markers, and the `time` of its deletion. Deleting an object again adds a marker, but changes neither version nor time.
+async function* deletedObjects(bucket, items, since, signal) {
+  const isWanted = ({ time }) => !since || new Date(time) >= since
+  for (const item of items) {
+    // The versions of a key can continue on the next page.
+    let open
+    const listed = item.key ? [await history(bucket, item.key)] : pages({ bucket, prefix: item.folder, versions: true }, signal)
+    for await (const versions of listed) {
+      const found = []
+      for (const { key, version, time, latest, gone } of versions) {
+        if (latest) {
+          if (open) found.push(open)
+          open = gone && { key, marker: version, time }
+        } else if (open && !open.version) Object.assign(open, gone ? { time } : { version })
+      }
+      yield found.filter(isWanted)
+    }
+    if (open && isWanted(open)) yield [open]
+  }
+}
+
+async function* countDeleted(found) {
+  let [restorable, lost, first, last] = [0, 0]
+  const describeDeleted = () => [
+    counts([restorable, `deleted ${restorable === 1 ? 'object' : 'objects'} will be restored`], [lost, 'cannot be restored, because no version is left', 'bad']),
+    first && h('p', {}, `Deleted ${[...new Set([first, last].map(exactTime))].join(' to ')}.`)]
+  for await (const objects of found) {
+    const times = objects.filter(({ version }) => version).map(({ time }) => time)
+    restorable += times.length
+    lost += objects.length - times.length
+    const sorted = [first, last, ...times].filter(Boolean).sort()
+    ;[first, last] = [sorted[0], sorted.at(-1)]
+    yield describeDeleted()
+  }
+}
+
+// Asks, and brings back the deleted objects among some items and in their folders. Like `cairn undo`, it has the server copy
+// the last version, so no version is lost and no existing object changes.
+export const restoreDeleted = async (bucket, items) => {
+  const since = h('input', { type: 'datetime-local', step: '1' })
+  const hasFolders = items.some((item) => item.folder !== undefined)
+  const found = (signal) => deletedObjects(bucket, items, since.value && new Date(since.value), signal)
+  const isConfirmed = await askWithCounts({
+    title: `Restore ${items.length === 1 ? nameOf(items[0]) || bucket : plural(items.length, 'item')}?`,
+    content: [h('p', {}, 'The last version of each deleted object becomes current again. Existing objects are not changed.'),
+      hasFolders && field('Only objects deleted since', since, 'Leave this empty to restore all deleted objects.')],
+    count: (signal) => countDeleted(found(signal)),
+    confirm: 'Restore',
+  })
+  if (!isConfirmed) return false
+  if (hasFolders) tell('Restoring the objects. Keep the console open until this is done.')
+  await restoreEach(found(), ({ key, version, marker }) => {
+    if (!version) throw new Error('No version of the deleted object is left.')
+    return restoreVersion(bucket, key, version, marker)
+  })
   return true
 }
 
-// Removes the delete markers of objects, so that their newest versions are back.
-export const restoreObjects = (bucket, objects) => {
-  const question = `The newest version of ${objects.length === 1 ? 'the object' : 'each object'} becomes current again.`
-  return restoreEach(objects, question, async ({ key, version }) => {
-    try {
-      await deleteVersion(bucket, key, version)
-    } catch (error) {
-      if (error.code !== 'AccessDenied') throw error
-      // A snapshot can hold a delete marker. A copy brings the object back too.
-      const newest = (await history(bucket, key)).find(({ gone }) => !gone)
-      if (!newest) throw error
-      if (!newest.latest) await restoreVersion(bucket, key, newest.version, version)
-    }
-  })
-}
-
-export const restoreObjectsAt = (bucket, objects, asOf) => {
-  const question = `${objects.length === 1 ? 'The object is' : 'The objects are'} replaced by the state of ${pointInTime(asOf)}. Existing versions are kept.`
-  return restoreEach(objects, question, async ({ key }) => restoreVersion(bucket, key, await versionAt(bucket, key, asOf)))
+// Restores selected objects, and then each selected folder, to the state of a time. Each gets its own question.
+export const restoreAt = async (bucket, items, asOf) => {
+  const objects = items.filter((item) => item.key)
+  if (objects.length) {
+    const question = `${objects.length === 1 ? 'The object is' : 'The objects are'} replaced by the state of ${pointInTime(asOf)}. Existing versions are kept.`
+    if (!await sure(`Restore ${plural(objects.length, 'object')}?`, question, 'Restore', () => true, { danger: false })) return
+    await restoreEach([objects], async ({ key }) => restoreVersion(bucket, key, await versionAt(bucket, key, asOf)))
+  }
+  for (const { folder } of items.filter((item) => !item.key)) if (!await restoreFolderAt(bucket, folder, asOf)) return
 }
 
 const describe = ({ created, replaced, deleted, kept, failed }, reasons, warning) => [
@@ -69,13 +118,13 @@ async function* dryRun(specification, signal) {
   } while (after)
 }
 
-const summary = ({ objects, deleted, replaced, kept, undercounted }) => {
-  const restored = `${plural(objects - (deleted ?? 0), 'object')} restored${replaced ? `, of which ${number(replaced)} replaced` : ''}`
-  const doubt = undercounted && 'the job was interrupted, and may have changed more'
-  return [restored, `${number(deleted)} deleted`, kept > 0 && `${number(kept)} left unchanged`, doubt].filter(Boolean).join('; ')
+const summary = (outcome, { objects, deleted, replaced, kept }) => {
+  const restored = `${outcome.counted(objects - (deleted ?? 0), 'object')} restored${replaced ? `, of which ${number(replaced)} replaced` : ''}`
+  return [restored, `${number(deleted)} deleted`, kept > 0 && `${number(kept)} left unchanged`].filter(Boolean).join('; ')
 }
 
 // Asks, and submits a restore job. `specification` returns its specification for the present inputs in `content`.
+// Returns whether the user has agreed.
 export const restoreWithJob = async ({ title, content, specification }) => {
   const job = await askWithCounts({
     title,
@@ -84,15 +133,16 @@ export const restoreWithJob = async ({ title, content, specification }) => {
     confirm: 'Restore',
     submit: () => json('POST', '/v1/jobs', { kind: 'restore', specification: specification() }),
   })
-  if (!job) return
+  if (!job) return false
   tell(`Job ${job.name} is restoring the objects. You can close this page.`)
   const outcome = new Outcome()
   let result = `The result of job ${job.name} is unknown`
-  outcome.finish(outcome.follow(job).then((ended) => { result = summary(ended) })).then(() => outcome.report(result)).catch(fail)
+  outcome.finish(outcome.follow(job).then((ended) => { result = summary(outcome, ended) })).then(() => outcome.report(result)).catch(fail)
+  return true
 }
 
 // Restores everything below a prefix to the state of a time.
-export const restoreFolderAt = (bucket, prefix, asOf) => restoreWithJob({
+const restoreFolderAt = (bucket, prefix, asOf) => restoreWithJob({
   title: `Restore ${prefix || bucket}?`,
   content: h('p', {}, `All objects are restored as of ${pointInTime(asOf)}. Existing versions are kept until a lifecycle rule expires them, so this can be undone.`),
   specification: () => ({ objects: { bucket, prefix }, to: asOf }),

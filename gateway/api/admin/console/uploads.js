@@ -2,9 +2,12 @@
 // continues when the same file is chosen again, also after the page was closed. A file replaces an object only after the
 // user has agreed; until then it waits in the state `exists`, and the other files continue.
 
-import { errorOf, local, path, renew, s3, ServerError, storageName, unless, writeHeaders, written, xml } from './api.js'
-import { button, h, icon, show, sure } from './dom.js'
+import { errorOf, json, local, path, renew, s3, ServerError, unless, writeHeaders, written, xml } from './api.js'
+import { contentType } from './charsets.js'
+import { crc64 } from './crc64.js'
+import { button, fail, h, icon, show, sure } from './dom.js'
 import { bytes, duration, plural } from './format.js'
+import { discard, forget, remember, remembered, uploadName } from './unfinished_uploads.js'
 import { all, text, write } from './xml.js'
 
 const MIB = 1 << 20
@@ -23,9 +26,6 @@ const MEASURED_EVERY = 500
 const MEASURES = 20
 // Files in the panel, besides those that are being sent.
 const SHOWN_MAX = 100
-// The place where the browser remembers unfinished uploads, and how many of them.
-const MEMORY = storageName('uploads')
-const REMEMBERED_MAX = 200
 
 // Waits until a new attempt makes sense.
 const wait = (time, signal) => new Promise((resolve, reject) => {
@@ -62,17 +62,14 @@ const send = (url, body, headers, { signal, progress }) =>
     request.send(body)
   })
 
-const remembered = () => JSON.parse(localStorage.getItem(MEMORY) ?? '{}')
-const remember = (uploads) =>
-  localStorage.setItem(MEMORY, JSON.stringify(Object.fromEntries(Object.entries(uploads).slice(-REMEMBERED_MAX))))
-
 class Upload {
   constructor(bucket, key, file) {
     Object.assign(this, { bucket, key, file })
     this.state = 'waiting'
     this.sent = new Map()
-    // The same file has the same name, length and time.
-    this.name = JSON.stringify([bucket, key, file.size, file.lastModified])
+    // The ETags of the parts that are known to have the bytes of this file, by their numbers.
+    this.verified = new Map()
+    this.name = uploadName(bucket, key, file)
   }
 
   // Creates the row in the panel. Most files of a large folder never need one.
@@ -116,7 +113,7 @@ class Upload {
     const go = { paused: 'Resume', failed: 'Try again' }[state]
     show(this.buttons,
       state === 'running' && button('', () => this.control.abort(), { kind: 'plain', picture: 'pause', title: `Pause ${this.key}` }),
-      go && button('', () => { this.enter('waiting'); queue.work() }, { kind: 'plain', picture: 'play', title: `${go}: ${this.key}` }),
+      go && button('', () => queue.retry([this]), { kind: 'plain', picture: 'play', title: `${go}: ${this.key}` }),
       state === 'exists' && button('Replace', () => queue.replace([this]), { kind: 'plain danger', title: `Replace ${this.key}` }),
       state !== 'done' && button('', () => queue.cancel([this]), { kind: 'plain', picture: 'close', title: `Cancel ${this.key}` }))
     this.draw()
@@ -134,7 +131,8 @@ class Upload {
       if (!this.mayReplace && !demanded['if-none-match'] && await this.findsObject()) {
         throw new ServerError(412, 'PreconditionFailed')
       }
-      const headers = { ...(!this.mayReplace && { 'if-none-match': '*' }), ...demanded, ...(this.file.type && { 'content-type': this.file.type }) }
+      const type = await contentType(this.file)
+      const headers = { ...(!this.mayReplace && { 'if-none-match': '*' }), ...demanded, ...(type && { 'content-type': type }) }
       const isSingle = this.file.size <= SINGLE
       await written(demanded, isSingle ? this.sendPart(0, path(this.bucket, this.key), this.file, headers) : this.sendParts(headers))
       this.enter('done')
@@ -144,6 +142,9 @@ class Upload {
       // The other parts stop too.
       this.control.abort()
       this.problem = error.message
+      // The parts of a file that does not fit would only take up space.
+      if (error.code === 'QuotaExceeded') await this.discardParts().catch(fail)
+      if (this.state === 'cancelled') return
       // If a policy forbids replacing the object, there is nothing to ask.
       const exists = error.code === 'PreconditionFailed' && !demanded['if-none-match']
       this.enter(isPause ? 'paused' : exists ? 'exists' : 'failed')
@@ -153,6 +154,17 @@ class Upload {
   // Avoids sending a large file in vain. The condition of the write decides, also for users who may not read.
   async findsObject() {
     return this.file.size > MIB && s3('HEAD', this.bucket, this.key, { signal: this.control.signal }).then(() => true, () => false)
+  }
+
+  // Refuses a file that cannot fit before its first part is sent. Only a user who may read learns what the file replaces.
+  async checkQuota() {
+    const { bucket, key, file } = this
+    const { allowed, upload_room: room } = await json('POST', '/v1/permissions', { actions: ['s3:PutObject', 's3:GetObject'], bucket, key })
+    if (!room || !allowed.includes('s3:GetObject')) return
+    for (const holder of ['bucket', 'account']) {
+      const free = (room[holder].bytes ?? Infinity) + (room.replaced_bytes ?? 0)
+      if (file.size > free) throw new ServerError(403, 'QuotaExceeded', `The file has ${bytes(file.size)}, but the quota of the ${holder} has room for only ${bytes(free)}.`)
+    }
   }
 
   // Repeats a request while the connection is lost or the server is busy.
@@ -189,17 +201,21 @@ class Upload {
     })
   }
 
+  slice(part) {
+    const length = partLength(this.file.size)
+    return this.file.slice((part - 1) * length, part * length)
+  }
+
   // The condition belongs to the completion, and the other headers to the beginning.
   async sendParts({ 'if-none-match': condition, ...described }) {
-    const length = partLength(this.file.size)
-    const count = Math.ceil(this.file.size / length)
+    const count = Math.ceil(this.file.size / partLength(this.file.size))
+    await this.persist(() => this.checkQuota())
     const etags = await this.begin(described)
     const missing = Array.from({ length: count }, (_, index) => index + 1).filter((part) => !etags.has(part))
     const work = async () => {
       for (let part = missing.shift(); part; part = missing.shift()) {
         const query = new URLSearchParams({ partNumber: part, uploadId: this.id })
-        const body = this.file.slice((part - 1) * length, part * length)
-        etags.set(part, await this.sendPart(part, `${path(this.bucket, this.key)}?${query}`, body))
+        etags.set(part, await this.sendPart(part, `${path(this.bucket, this.key)}?${query}`, this.slice(part)))
       }
     }
     await Promise.all(Array.from({ length: PARTS_AT_ONCE }, work))
@@ -211,52 +227,61 @@ class Upload {
     const answer = await this.persist(() => xml('POST', this.bucket, this.key, { query, body, headers }))
     // A long completion answers before it is known whether it succeeds.
     if (answer.localName === 'Error') throw new ServerError(200, text(answer, 'Code'), text(answer, 'Message'))
-    this.forget()
+    forget(this.id)
   }
 
-  // Begins an upload or continues an earlier one. Returns the ETags of the parts that the server has.
+  // Begins an upload or continues an earlier one. Returns the ETags of the stored parts that need not be sent again.
   async begin(headers) {
     this.id ??= remembered()[this.name]
-    const etags = this.id && await this.persist(() => this.stored())
-    this.before = this.loaded
-    if (etags) return etags
+    const parts = this.id && await this.persist(() => this.stored())
     this.sent.clear()
-    const begun = await this.persist(() => xml('POST', this.bucket, this.key, { query: { uploads: true }, headers }))
-    this.id = text(begun, 'UploadId')
-    remember({ ...remembered(), [this.name]: this.id })
-    return new Map()
+    if (!parts) {
+      // The server lists the checksums of the parts only if the upload has named an algorithm.
+      const request = { query: { uploads: true }, headers: { ...headers, 'x-amz-checksum-algorithm': 'CRC64NVME' } }
+      const begun = await this.persist(() => xml('POST', this.bucket, this.key, request))
+      this.id = text(begun, 'UploadId')
+      remember(this.name, this.id)
+    }
+    const known = this.verified
+    this.verified = new Map()
+    for (const part of parts || []) {
+      this.control.signal.throwIfAborted()
+      const [number, etag] = [Number(text(part, 'PartNumber')), text(part, 'ETag')]
+      const body = this.slice(number)
+      // Another file can have the same name, size and time, so only the bytes decide.
+      const isEqual = known.get(number) === etag || (body.size === Number(text(part, 'Size')) && await crc64(body) === text(part, 'ChecksumCRC64NVME'))
+      if (!isEqual) continue
+      this.verified.set(number, etag)
+      this.sent.set(number, body.size)
+      this.before = this.loaded
+      this.draw()
+    }
+    return this.verified
   }
 
-  // Returns the ETags of the parts that the server has, or undefined if it no longer knows the upload.
+  // Returns the parts that the server has, or undefined if it no longer knows the upload.
   async stored() {
-    const etags = new Map()
+    const parts = []
     for (let marker = '0'; marker;) {
       const query = { uploadId: this.id, 'part-number-marker': marker }
       // The upload may belong to somebody who used this browser before.
       const page = await unless(['NoSuchUpload', 'AccessDenied'], xml('GET', this.bucket, this.key, { query }))
       if (!page) return undefined
-      for (const part of all(page, 'Part')) {
-        const number = Number(text(part, 'PartNumber'))
-        etags.set(number, text(part, 'ETag'))
-        this.sent.set(number, Number(text(part, 'Size')))
-      }
+      parts.push(...all(page, 'Part'))
       marker = text(page, 'IsTruncated') === 'true' && text(page, 'NextPartNumberMarker')
     }
-    return etags
+    return parts
   }
 
-  forget() {
-    const { [this.name]: _, ...others } = remembered()
-    remember(others)
+  async discardParts() {
+    if (this.id) await discard(this)
   }
 
-  async cancel() {
+  cancel() {
     this.state = 'cancelled'
     this.control?.abort()
     this.row?.remove()
-    if (!this.id) return
-    this.forget()
-    await unless(['NoSuchUpload'], s3('DELETE', this.bucket, this.key, { query: { uploadId: this.id } }))
+    return this.discardParts()
   }
 }
 
@@ -287,8 +312,9 @@ const queue = {
       h('p', {}, this.existing, ' Replaced content is lost unless the bucket has versioning enabled.'),
       h('div', { class: 'actions' }, button('Skip', () => this.cancel(this.inState('exists'))),
         button('Replace', () => this.replace(this.inState('exists')), { kind: 'danger' })))
+    this.retryAll ??= button('Retry all', () => this.retry(this.inState('failed')))
     this.panel ??= h('section', { class: 'card transfers', 'aria-label': 'Uploads' },
-      h('header', {}, icon('upload'), h('div', { class: 'grow' }, this.title, this.rate), button('', () => this.close(), { kind: 'plain', picture: 'close', title: 'Close' })),
+      h('header', {}, icon('upload'), h('div', { class: 'grow' }, this.title, this.rate), this.retryAll, button('', () => this.close(), { kind: 'plain', picture: 'close', title: 'Close' })),
       this.question, this.list)
     document.body.append(this.panel)
     this.work()
@@ -299,10 +325,12 @@ const queue = {
   },
 
   replace(uploads) {
-    for (const upload of uploads) {
-      upload.mayReplace = true
-      upload.enter('waiting')
-    }
+    for (const upload of uploads) upload.mayReplace = true
+    this.retry(uploads)
+  },
+
+  retry(uploads) {
+    for (const upload of uploads) upload.enter('waiting')
     this.work()
   },
 
@@ -325,13 +353,18 @@ const queue = {
   // Uploads continue without the list. The panel goes when there is nothing left to do.
   close() {
     if (this.uploads.some((upload) => upload.isOpen || upload.state === 'exists')) this.list.hidden = !this.list.hidden
-    else this.clear()
+    else {
+      // The uploads that were paused or have failed are now listed as unfinished.
+      new Set(this.uploads.map(({ bucket }) => bucket)).forEach(announce)
+      this.clear()
+    }
   },
 
   draw() {
     const count = (state) => this.inState(state).length
     const [done, failed, existing] = ['done', 'failed', 'exists'].map(count)
     this.question.hidden = !existing
+    this.retryAll.hidden = !failed
     this.existing.textContent = `Replace ${plural(existing, 'existing object')}?`
     const all = plural(this.uploads.length, 'file')
     this.title.textContent = `${done === this.uploads.length ? all : `${done} of ${all}`} uploaded${failed ? `, ${failed} failed` : ''}`
@@ -402,6 +435,9 @@ export const endUploads = async () => {
   queue.clear()
   return true
 }
+
+// Returns whether the panel shows the multipart upload with this ID.
+export const isQueued = (id) => queue.uploads.some((upload) => upload.id === id)
 
 // Uploads files of a user, each with its path below the folder.
 export const upload = (bucket, folder, files, user) => {
