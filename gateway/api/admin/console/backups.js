@@ -2,6 +2,7 @@
 
 import { command, h, table } from './dom.js'
 import { bytes, duration, number, time } from './format.js'
+import { section } from './repair.js'
 
 const doing = ({ status, details }) => {
   if (status !== 'running') return status
@@ -20,8 +21,11 @@ const state = ({ running, failure, overdue, last_backup: last, ...target }) => {
   if (target.maintenance_failure || target.warning) return h('span', { class: 'badge warn' }, 'warning')
   if (last?.importing_buckets) return h('span', { class: 'badge warn' }, 'incomplete')
   if (target.uncopied_key) return h('span', { class: 'badge warn' }, 'key not copied')
-  return last ? h('span', { class: 'badge good' }, 'ok') : '–'
+  return last && target.schedule ? h('span', { class: 'badge good' }, 'ok') : undefined
 }
+
+// Only a schedule makes the server look at a target again, so the backups may be gone.
+const unchecked = (target) => !target.schedule && !target.running && h('span', { class: 'badge' }, 'not checked')
 
 const schedule = ({ schedule: plan }) => {
   if (!plan) return 'none'
@@ -41,10 +45,10 @@ const COLUMNS = [
   ['Target', (one) => one.target, 'name'],
   ['Last good backup', (one) => (one.last_backup ? `${duration(one.age_seconds)} ago` : 'none')],
   ['Schedule', schedule],
-  ['State', state],
+  ['State', (one) => [state(one), ' ', unchecked(one)]],
 ]
 
-// Returns the content of the section. `backups` is null if their status cannot be read.
+// Returns the section. `backups` is null if their status cannot be read.
 export const backups = (cluster) => {
   if (!cluster.backups || cluster.backups.unreleased) return undefined
   const { uncopied_key: key } = cluster.backups
@@ -53,5 +57,5 @@ export const backups = (cluster) => {
     h('p', {}, 'This store has no complete backup.', key && ` First copy its master key, ${key.file}, to a file COPY on another disk.`),
     command(`cairn backup schedule TARGET --every 1d --keep 7${key ? ' --key-copy COPY' : ''}`),
   ]
-  return [h('h2', {}, 'Backups'), targets.length ? table('Backups', COLUMNS, targets) : none()]
+  return section('Backups', targets.length ? table('Backups', COLUMNS, targets) : none())
 }

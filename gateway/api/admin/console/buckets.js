@@ -1,15 +1,19 @@
 // The list of buckets, with what they contain.
 
-import { allowed, json, operates, s3, store, unless, xml } from './api.js'
-import { ask, button, check, empty, field, h, icon, refresh, show, table } from './dom.js'
+import { allowed, bucketExists, json, operates, s3, store, unless, xml } from './api.js'
+import { ask, button, check, empty, field, FieldError, h, icon, refresh, show, table } from './dom.js'
 import { accessBadge, anonymousAccess } from './folders.js'
 import { bytes, number, time } from './format.js'
+import { watch } from './live.js'
+import { inSteps } from './forms.js'
 import { all, one, text, write } from './xml.js'
 
 // Buckets whose details are asked for at the same time.
 const AT_ONCE = 6
 // How often the list is drawn while details arrive.
 const DRAWN_EVERY = 300
+// An update takes some requests for each bucket.
+const UPDATED_EVERY = 10_000
 
 const address = (page, bucket) => `#/${page}?${new URLSearchParams({ bucket })}`
 
@@ -44,18 +48,19 @@ const addDetails = async (buckets, { caller }, signal, changed) => {
   const waiting = [...buckets]
   const work = async () => {
     for (let bucket = waiting.shift(); bucket && !signal.aborted; bucket = waiting.shift()) {
-      await add(bucket).finally(changed)
+      // The bucket may have been deleted since it was listed.
+      await unless(['NoSuchBucket'], add(bucket)).finally(changed)
     }
   }
   await Promise.all(Array.from({ length: AT_ONCE }, work))
 }
 
-const create = (buckets) => {
+const create = () => {
   const name = h('input', { name: 'name', required: true, minlength: 3, maxlength: 63, pattern: '[a-z0-9][a-z0-9.\\-]*[a-z0-9]', spellcheck: 'false', autocapitalize: 'off' })
   const content = [
     field('Name', name, '3 to 63 lower-case letters, digits, dots and hyphens'),
     check('Versioning: keep objects that are overwritten or deleted', { name: 'versions' }),
-    check('Object Lock: allow versions to be protected from deletion', { name: 'locks' }),
+    check('Object Lock: allow versions to be protected from deletion. This cannot be turned off.', { name: 'locks' }),
   ]
   return ask({
     title: 'Create a bucket',
@@ -63,13 +68,12 @@ const create = (buckets) => {
     confirm: 'Create',
     submit: async (form) => {
       // S3 would accept the name of an own bucket, and the options would change it.
-      if (buckets.some((bucket) => bucket.name === name.value)) throw new Error('A bucket with this name already exists.')
+      if (await bucketExists(name.value)) throw new FieldError(name, 'A bucket with this name already exists.')
       const locks = form.elements.locks.checked
-      await s3('PUT', name.value, '', { headers: locks ? { 'x-amz-bucket-object-lock-enabled': 'true' } : {} })
+      const make = () => s3('PUT', name.value, '', { headers: locks ? { 'x-amz-bucket-object-lock-enabled': 'true' } : {} })
+      const version = () => store(name.value, { versioning: true }, write('VersioningConfiguration', { Status: 'Enabled' }))
       // A bucket with Object Lock has versioning.
-      if (form.elements.versions.checked && !locks) {
-        await store(name.value, { versioning: true }, write('VersioningConfiguration', { Status: 'Enabled' }))
-      }
+      await inSteps([['created the bucket without versioning', make], form.elements.versions.checked && !locks && ['', version]].filter(Boolean))
       location.hash = address('objects', name.value)
     },
   })
@@ -95,14 +99,15 @@ const columns = (buckets, { caller }) => [
   }, icon('settings')), 'number'],
 ].filter(Boolean)
 
-const showSavings = async (place) => {
+const showSavings = async (place, session) => {
+  if (!operates(session, 'ReadUsage')) return
   const saved = await json('GET', '/v1/savings')
-  place.textContent = `Total size of all versions: ${bytes(saved.object_bytes)}. Deduplication saves at least ${bytes(saved.saved_by_deduplication)}, and compression saves ${bytes(saved.saved_by_compression)}.`
+  refresh(place, `Total size of all versions: ${bytes(saved.object_bytes)}. Deduplication saves at least ${bytes(saved.saved_by_deduplication)}, and compression saves ${bytes(saved.saved_by_compression)}.`)
 }
 
 export const open = async ({ main, session, signal }) => {
   const mayCreate = session.allowed.newBuckets
-  const found = await buckets(session)
+  let found = await buckets(session)
   const search = h('input', { type: 'search', placeholder: 'Bucket name', 'aria-label': 'Bucket name', spellcheck: 'false', autocapitalize: 'off' })
   const place = h('div')
   const savings = h('p', { class: 'quiet' })
@@ -126,11 +131,19 @@ export const open = async ({ main, session, signal }) => {
   show(main,
     h('div', { class: 'head' }, h('h1', {}, 'Buckets'),
       h('div', { class: 'actions' }, h('div', { class: 'search' }, icon('search'), search),
-        mayCreate && button('Create a bucket', () => create(found), { kind: 'main' }))),
+        mayCreate && button('Create a bucket', create, { kind: 'main' }))),
     place, savings)
   draw()
-  if (operates(session, 'ReadUsage') && found.length) showSavings(savings).catch(console.error)
+  if (found.length) showSavings(savings, session).catch(console.error)
   let timer
   const changed = () => { timer ??= setTimeout(() => { timer = undefined; draw() }, DRAWN_EVERY) }
   addDetails(found, session, signal, changed).catch(console.error)
+  watch(place, async () => {
+    const current = await buckets(session)
+    await addDetails(current, session, signal)
+    if (JSON.stringify(current) === JSON.stringify(found)) return
+    found = current
+    draw()
+    await showSavings(savings, session)
+  }, { signal, every: UPDATED_EVERY })
 }

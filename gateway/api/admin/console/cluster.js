@@ -1,19 +1,19 @@
 // The state of the cluster: what needs attention, the load, nodes and disks.
 
-import { json } from './api.js'
+import { json, operates } from './api.js'
 import { backups } from './backups.js'
 import { chart } from './charts.js'
-import { command, h, refresh, show, table, tile } from './dom.js'
+import { problemList, stateBadge } from './diagnosis.js'
+import { fail, h, show, table, tile } from './dom.js'
 import { bytes, duration, number, plural } from './format.js'
-import { missing, sentence, unusable, work } from './repair.js'
+import { live } from './live.js'
+import { missing, section, sentence, space, unusable, work } from './repair.js'
 
-const EVERY = 5_000
+// The report on the space reads a sample of the versions.
+const SPACE_EVERY = 15_000
 
 // Returns whether one process has the whole store.
 const isServer = ({ nodes }) => nodes.every((node) => !node.address)
-
-// Returns the address of a node, by which people know it.
-const nameOf = (nodes, id) => nodes.find((node) => node.id === id)?.address || id
 
 const isDegraded = (survival) => survival && survival.losses_now !== survival.losses
 
@@ -39,11 +39,8 @@ const room = ({ capacity, tolerance }) => {
   return tile('Free space for objects', bytes(capacity.free_bytes), `of ${all}; raw capacity ${bytes(capacity.disk_bytes)}${warning}`)
 }
 
-// The last report of such a disk is outdated, because its node has just stopped responding.
-const isUnreachable = (tolerance, disk) => tolerance?.unreachable_nodes?.includes(disk.node)
-
-const tiles = (cluster, load) => {
-  const ready = cluster.disks.filter((disk) => disk.ready && !isUnreachable(cluster.tolerance, disk)).length
+const tiles = (cluster, load, states) => {
+  const ready = cluster.disks.filter((disk) => disk.ready && states[disk.id] !== 'not responding').length
   const all = cluster.disks.length
   const [, parity] = shards(cluster)
   return h('dl', { class: 'tiles' },
@@ -63,80 +60,65 @@ const survival = ({ tolerance, survival: known }) => {
     known.advice ? h('p', { class: 'small' }, sentence(known.advice)) : undefined)
 }
 
-const warning = ({ title, text, command: line, severity }) =>
-  h('li', { class: severity === 'critical' ? 'note bad' : 'note warn' }, h('p', {}, h('strong', {}, title)), text && h('p', {}, text), line && command(line))
-
 const version = ({ build }) => {
   if (!build.version) return build.state === 'away' ? 'unknown: the process is offline' : '–'
   return [build.version, h('div', { class: 'quiet small' }, build.commit ? h('code', {}, build.commit) : 'unknown commit')]
 }
 
-const NODES = [
+const nodeColumns = (states) => [
   ['Node', (node) => [node.address || 'no address', h('div', { class: 'quiet small' }, h('code', {}, node.id))], 'name'],
+  ['State', (node) => stateBadge(states[node.id])],
   ['Zone', (node) => node.zone || '–'],
   ['Roles', (node) => node.roles.join(', ')],
-  ['Metadata', (node) => (node.leads ? h('span', { class: 'badge good' }, 'leader') : node.votes ? 'voter' : '–')],
+  ['Metadata', (node) => (node.leads ? 'leader' : node.votes ? 'voter' : '–')],
   ['Version', version],
   ['Last report', (node) => (node.silent_ms === null ? '–' : `${duration(node.silent_ms / 1000)} ago`), 'number'],
 ]
 
-const state = (disk, tolerance) => {
-  if (isUnreachable(tolerance, disk)) return h('span', { class: 'badge bad' }, 'not responding')
-  if (disk.leaving) return h('span', { class: 'badge warn' }, disk.leaving)
-  if (disk.ready === false && disk.condition === 'unresponsive') return h('span', { class: 'badge bad' }, 'unresponsive')
-  return disk.ready ? h('span', { class: 'badge good' }, 'ready') : h('span', { class: 'badge bad' }, disk.ready === false ? 'failed' : 'offline')
-}
-
-// A server has all disks itself, so its table does not name a node.
-const disksOf = ({ nodes, tolerance }) => [
-  ['Disk', (disk) => [disk.directory ?? '–', h('div', { class: 'quiet small' }, h('code', {}, disk.id))], 'name'],
-  !isServer({ nodes }) && ['Node', (disk) => nameOf(nodes, disk.node)],
-  ['State', (disk) => state(disk, tolerance)],
+// The report of a disk that is not ready has no valid sizes.
+const diskColumns = (names, states) => [
+  ['Disk', (disk) => [names[disk.id], h('div', { class: 'quiet small' }, h('code', {}, disk.id)),
+    !disk.ready && disk.detail && h('div', { class: 'quiet small' }, sentence(disk.detail))], 'name'],
+  ['State', (disk) => stateBadge(states[disk.id])],
   ['Partitions', (disk) => number(disk.partitions), 'number'],
-  ['Used', (disk) => {
-    if (!disk.total) return '–'
-    const used = `${bytes(disk.total - disk.free)} of ${bytes(disk.total)}`
-    return h('div', { class: 'usage' }, used, h('progress', { max: disk.total, value: String(disk.total - disk.free), 'aria-label': used }))
-  }],
-].filter(Boolean)
+  ['Used', (disk) => bytes(disk.used), 'number'],
+  ['Free', (disk) => bytes(disk.ready ? disk.free : null), 'number'],
+  ['Size', (disk) => bytes(disk.total || null), 'number'],
+]
 
 // Draws the load of this gateway. A sample has what happened since the one before it.
-const drawLoad = (charts, { samples }) => {
+const loadCharts = ({ samples }) => {
   const seconds = samples.map((sample, index) => (index ? (new Date(sample.time) - new Date(samples[index - 1].time)) / 1000 : null))
   const rate = (name) => samples.map((sample, index) => (seconds[index] ? sample[name] / seconds[index] : null)).slice(1)
   const times = samples.slice(1).map((sample) => sample.time)
   const millis = (name) => samples.slice(1).map((sample) => (sample[name] === null ? null : sample[name] / 1000))
-  charts.requests.draw(times, [['', rate('requests')], ['errors', rate('errors')]])
-  charts.latency.draw(times, [['p50', millis('median_us')], ['p99', millis('p99_us')]])
-  charts.bytes.draw(times, [['in', rate('received')], ['out', rate('sent')]])
+  const count = (value) => value.toLocaleString(undefined, { maximumFractionDigits: 1 })
+  const latency = (value) => `${value.toLocaleString(undefined, { maximumFractionDigits: value < 10 ? 1 : 0 })} ms`
+  return section('Load on this gateway in the last hour', h('div', { class: 'charts' },
+    chart('Requests per second', count, times, [['', rate('requests')], ['errors', rate('errors')]]),
+    chart('Latency', latency, times, [['p50', millis('median_us')], ['p99', millis('p99_us')]]),
+    chart('Object bytes per second', bytes, times, [['in', rate('received')], ['out', rate('sent')]])))
 }
 
-export const open = async ({ main, signal }) => {
-  const charts = {
-    requests: chart('Requests per second', (value) => value.toLocaleString(undefined, { maximumFractionDigits: 1 })),
-    latency: chart('Latency', (value) => `${value.toLocaleString(undefined, { maximumFractionDigits: value < 10 ? 1 : 0 })} ms`),
-    bytes: chart('Object bytes per second', bytes),
-  }
-  const [attention, summary, nodes, disks] = [
-    h('ul', { class: 'stack tight', 'aria-label': 'Warnings' }), h('div', { class: 'stack' }), h('section', { class: 'stack tight' }), h('div'),
+const overview = async (session, signal) => {
+  const depth = operates(session, 'ReadReplication') ? 'all' : 'cluster'
+  const { problems, overview: cluster, names, states } = await json('GET', `/session?status=${depth}`, undefined, signal)
+  // The frame shows the diagnosis of a server that has no quorum.
+  if (!cluster) throw new Error('The server cannot read the state of the cluster.')
+  const load = await json('GET', '/v1/load', undefined, signal)
+  return [
+    problemList(problems), survival(cluster), tiles(cluster, load, states), work(cluster, names), unusable(cluster), loadCharts(load),
+    section('Disks', table('Disks', diskColumns(names, states), cluster.disks)),
+    !isServer(cluster) && section('Nodes', table('Nodes', nodeColumns(states), cluster.nodes)),
+    backups(cluster),
   ]
-  const targets = h('section', { class: 'stack tight' })
-  const draw = async () => {
-    const paths = ['/v1/status', '/v1/load']
-    const [{ problems, overview: cluster }, load] = await Promise.all(paths.map((path) => json('GET', path, undefined, signal)))
-    refresh(attention, problems.map(warning)).hidden = !attention.children.length
-    show(summary, survival(cluster), tiles(cluster, load), work(cluster), unusable(cluster))
-    show(nodes, !isServer(cluster) && [h('h2', {}, 'Nodes'), table('Nodes', NODES, cluster.nodes)])
-    show(disks, table('Disks', disksOf(cluster), cluster.disks))
-    show(targets, backups(cluster))
-    drawLoad(charts, load)
-  }
-  show(main, h('h1', {}, 'Cluster'), attention, summary,
-    h('section', { class: 'stack tight' }, h('h2', {}, 'Load on this gateway in the last hour'),
-      h('div', { class: 'charts' }, Object.values(charts).map((one) => one.element))),
-    h('section', { class: 'stack tight' }, h('h2', {}, 'Disks'), disks), nodes, targets)
-  await draw()
-  // The commands in the warnings can be selected, so they stay while the user reads them.
-  const timer = setInterval(() => String(getSelection()) || draw().catch(() => undefined), EVERY)
-  signal.addEventListener('abort', () => clearInterval(timer))
+}
+
+export const open = async ({ main, session, signal }) => {
+  const [state, holders] = [h('div', { class: 'stack' }), h('div')]
+  show(main, h('h1', {}, 'Cluster'), state, holders)
+  await live(state, () => overview(session, signal), { signal, isMonitor: true })()
+  if (!operates(session, 'ReadUsage')) return
+  const report = async () => space(await json('GET', '/v1/space', undefined, signal))
+  live(holders, report, { signal, every: SPACE_EVERY, isMonitor: true })().catch(fail)
 }

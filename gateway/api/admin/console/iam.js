@@ -3,6 +3,7 @@
 import { json, operates, server } from './api.js'
 import { ask, command, field, h } from './dom.js'
 import { time } from './format.js'
+import { inSteps } from './forms.js'
 
 // Carries out operations of IAM, on the account of the user or, for the operator, on any.
 export class Account {
@@ -12,6 +13,7 @@ export class Account {
     // The pages offer no changes that are known to be refused.
     this.mayChange = this.isOwn ? session.allowed.userChanges : operates(session, 'ControlAccounts')
     this.mayCreateKeys = !session.caller.temporary
+    this.callerArn = session.caller.arn
   }
 
   run(operation, parameters = {}) {
@@ -28,6 +30,22 @@ export class Account {
       Marker = page.IsTruncated ? page.Marker : undefined
     } while (Marker)
     return found
+  }
+
+  // Returns an operation as a step for `inSteps`.
+  step(result, operation, parameters) {
+    return [result, () => this.run(operation, parameters)]
+  }
+
+  // Deletes a user, a group or a policy. As on AWS, its parts must go first, and `parts` returns the steps for that. The first
+  // attempt reveals a missing permission before anything has changed.
+  async delete(operation, parameters, parts) {
+    try {
+      await this.run(operation, parameters)
+    } catch (error) {
+      if (error.code !== 'DeleteConflict') throw error
+      await inSteps([...await parts(), this.step('', operation, parameters)])
+    }
   }
 
   // Says when an access key was last used, or returns undefined if the user may not know that. The record lags by up to an
@@ -48,6 +66,7 @@ export const showKey = ({ AccessKeyId, SecretAccessKey }) => {
   return ask({
     title: 'New access key',
     confirm: '',
+    isFinal: true,
     content: [h('p', { class: 'note warn' }, 'Save the secret key now. It cannot be shown again.'),
       line('Access key', AccessKeyId), line('Secret key', SecretAccessKey), line('S3 endpoint', server.s3_url), line('Region', server.region)],
   })

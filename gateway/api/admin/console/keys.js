@@ -1,9 +1,10 @@
 // Access keys: those of the signed-in user, who manages them here, and those of any user on the page of the user.
 
-import { allowed, operates } from './api.js'
-import { button, h, refresh, show, sure } from './dom.js'
+import { allowed, operates, unless } from './api.js'
+import { button, confirmed, h, show, sure } from './dom.js'
 import { time } from './format.js'
 import { Account, showKey } from './iam.js'
+import { live } from './live.js'
 import { everybodysKeys, open as openPersonal } from './personal_keys.js'
 import { serviceAccounts } from './service_accounts.js'
 
@@ -22,6 +23,7 @@ export const accessKeys = async (account, owner, redraw, { isFixed, status = 'Ac
     await redraw()
   }
   const change = async ({ AccessKeyId, Status }) => {
+    if (Status === 'Active') await confirmed(`Deactivate ${AccessKeyId}?`, 'Applications and console sessions that use this key lose access immediately. If you signed in with it, you cannot activate it again.', 'Deactivate')
     await account.run('UpdateAccessKey', { ...owner, AccessKeyId, Status: Status === 'Active' ? 'Inactive' : 'Active' })
     await redraw()
   }
@@ -49,20 +51,14 @@ export const open = async ({ main, session }) => {
   const changes = ['iam:CreateAccessKey', 'iam:UpdateAccessKey', 'iam:DeleteAccessKey']
   account.mayChange ||= !operates(session, 'ReadAccounts') || (await allowed(changes, { resource: arn })).size > 0
   const place = h('div', { class: 'stack narrow', tabindex: '-1' })
-  const draw = async () => {
-    try {
-      refresh(place, await accessKeys(account, {}, draw))
-    } catch (error) {
-      if (error.code !== 'AccessDenied') throw error
-      show(place, h('p', { class: 'note' }, 'You do not have permission to list the access keys of your user. An administrator can grant it on the Users page, under "Bucket permissions".'))
-    }
-  }
+  const draw = live(place, async () => await unless(['AccessDenied'], accessKeys(account, {}, draw)) ??
+    h('p', { class: 'note' }, 'You do not have permission to list the access keys of your user. An administrator can grant it on the Users page, under "Bucket permissions".'))
   const others = h('div', { class: 'stack' })
-  const drawOthers = async () => refresh(others, await everybodysKeys(session, drawOthers))
+  const drawOthers = live(others, () => everybodysKeys(session, drawOthers))
   const isRoot = arn.endsWith(':root')
   const isServiceAccount = arn.includes(':user/access-keys/')
   const services = h('div', { class: 'stack', tabindex: '-1' })
-  const drawServices = async () => refresh(services, await serviceAccounts(account, drawServices))
+  const drawServices = live(services, () => serviceAccounts(account, drawServices))
   show(main, h('div', {}, h('h1', {}, 'Access keys'),
     h('p', { class: 'quiet' }, 'Access keys let applications use the store on your behalf. To rotate a key, create a new key, update your applications, then delete the old key.'),
     isRoot && h('p', { class: 'quiet' }, 'The primary key of the root user cannot be deleted and is not listed here.')),

@@ -1,7 +1,9 @@
 // The frame around all pages: signing in, the menu, and the page that the address names.
 
 import { allowed, endSession, json, operates, server, storageName } from './api.js'
+import { checkHealth, outage } from './diagnosis.js'
 import { button, field, h, icon, show, sure, tell } from './dom.js'
+import { outdatedNotice, watch } from './live.js'
 
 const THEMES = ['', 'dark', 'light']
 // Where the tab remembers the open page while the user is at the identity provider.
@@ -48,6 +50,10 @@ const hasUnsavedChanges = () => !window.dispatchEvent(new Event('beforeleave', {
 const mayLeave = async () =>
   !hasUnsavedChanges() || sure('Discard the unsaved changes?', 'The changes on this page have not been saved.', 'Discard')
 
+// Only a reload makes the browser ask again for a script that it could not load.
+const failure = (error) =>
+  [h('p', { class: 'note bad', role: 'alert' }, error.message), h('div', {}, button('Try again', () => location.reload()))]
+
 // Opens the page that the address names: #/PAGE?PARAMETERS
 const route = async () => {
   address = location.href
@@ -65,20 +71,20 @@ const route = async () => {
   showMenu(false)
   // A page that takes long to open must not replace the next one, so each has a place of its own.
   const place = h('div', { class: 'page', 'aria-busy': 'true' })
-  show(main, place)
+  show(main, outdatedNotice, outage, place)
   const parameters = new URLSearchParams(query)
   try {
     // A policy can allow a page for a single bucket.
     if (!isAllowed(page) && !parameters.has('bucket')) throw new Error('You do not have access to this page.')
-    const { open } = await page.load()
+    const { open } = await page.load().catch((cause) => { throw new Error('The page cannot be loaded from the server.', { cause }) })
     if (signal.aborted) return
     await open({ main: place, session, signal, parameters })
-    place.removeAttribute('aria-busy')
   } catch (error) {
     if (signal.aborted) return
-    show(main, h('p', { class: 'note bad', role: 'alert' }, error.message))
+    show(main, outdatedNotice, outage, failure(error))
     console.error(error)
   }
+  place.removeAttribute('aria-busy')
   if (signal.aborted) return
   // The link that was followed is gone, so the keyboard continues in the new page.
   if (document.activeElement === document.body) (main.querySelector('.rows') ?? main).focus({ preventScroll: true })
@@ -125,6 +131,7 @@ const frame = () => {
   const skip = h('a', { class: 'skip', href: '#main', onclick: (event) => { event.preventDefault(); main.focus() } },
     'Skip to content')
   show(document.body, skip, h('div', { class: 'shell' }, side, main))
+  watch(main, checkHealth, { isMonitor: true })
 }
 
 // Finds out what the user can do. The server decides about each request nevertheless.
@@ -233,6 +240,9 @@ window.addEventListener('signedout', () => {
 })
 // A file that is dropped beside its target would replace the page.
 for (const event of ['dragover', 'drop']) window.addEventListener(event, (event) => event.preventDefault())
-start().catch((error) => {
-  show(document.body, h('main', { class: 'lonely' }, h('p', {}, error.message), button('Try again', () => location.reload())))
-})
+// Without a quorum, the session cannot be read until a long timeout, but the diagnosis comes at once.
+const starting = h('main', { class: 'starting' }, outage)
+document.body.append(starting)
+checkHealth().catch(() => undefined)
+watch(starting, checkHealth, { isMonitor: true })
+start().catch((error) => show(document.body, show(starting, outage, failure(error))))

@@ -1,9 +1,10 @@
 // Personal access keys: those of a person who has signed in without a role, and those of everybody for administrators.
 
 import { json, unless } from './api.js'
-import { ask, button, empty, field, h, refresh, select, show, sure, table } from './dom.js'
+import { ask, button, empty, field, h, select, show, sure, table } from './dom.js'
 import { time } from './format.js'
 import { showKey } from './iam.js'
+import { live } from './live.js'
 
 const PATH = '/v1/personal-keys'
 const LIFETIMES = [['1', '1 day'], ['7', '7 days'], ['30', '30 days'], ['90', '90 days']]
@@ -49,12 +50,12 @@ export const everybodysKeys = async (session, redraw) => {
 
 export const open = async ({ main, session }) => {
   const place = h('div', { class: 'stack', tabindex: '-1' })
-  const draw = async () => {
+  const draw = live(place, async () => {
     const { keys } = await json('GET', PATH)
     const add = button('Create an access key', async () => { await create(); await draw() })
-    refresh(place, keys.length ? keyTable('Your access keys', keys, [], draw) : empty('You have no access keys.'),
-      h('div', { class: 'actions' }, add), session.allowed.users && await everybodysKeys(session, draw))
-  }
+    return [keys.length ? keyTable('Your access keys', keys, [], draw) : empty('You have no access keys.'),
+      h('div', { class: 'actions' }, add), session.allowed.users && await everybodysKeys(session, draw)]
+  })
   show(main, h('div', {}, h('h1', {}, 'Access keys'),
     h('p', { class: 'quiet' }, 'Access keys let applications use the store on your behalf. They have the permissions of your latest sign-in, and expire after at most 90 days.')), place)
   await draw()

@@ -1,8 +1,9 @@
 // The object lock of a version: its retention and its legal hold.
 
-import { store, unless, xml } from './api.js'
-import { button, check, field, h, select, sure, tell } from './dom.js'
+import { s3, store, unless, xml } from './api.js'
+import { button, check, confirmed, field, FieldError, h, select, tell } from './dom.js'
 import { exactTime } from './format.js'
+import { inSteps, requireUnchanged } from './forms.js'
 import { text, write } from './xml.js'
 
 export const MODES = [
@@ -25,6 +26,9 @@ const saveRetention = async ({ bucket, key, version }, { mode, until, isShorter 
   await store(bucket, { retention: true, versionId: version }, document, key, headers)
 }
 
+// What the form was filled from. After an upload, the key stands for another version.
+const stateOf = (headers) => ['version-id', 'object-lock-mode', 'object-lock-retain-until-date', 'object-lock-legal-hold'].map((name) => headers.get(`x-amz-${name}`))
+
 // Creates the form, or nothing if the user cannot protect the object. `headers` are those of the object.
 export const protection = async (object, headers, { may, changed }) => {
   const [mayRetain, mayHold] = [may.has('s3:PutObjectRetention'), may.has('s3:PutObjectLegalHold')]
@@ -42,19 +46,17 @@ export const protection = async (object, headers, { may, changed }) => {
   draw()
   const save = async () => {
     const isChanged = mode.value !== present || (mode.value && until.value !== local(end))
-    if (isChanged) {
-      if (mode.value && !until.value) throw new Error('Choose when the retention period ends.')
-      const wanted = { mode: mode.value, until: new Date(until.value), isShorter: shorter && shorter.querySelector('input').checked }
-      const question = `This version cannot be deleted before ${exactTime(wanted.until)}, not even by the cluster operator.`
-      const isSure = mode.value !== 'COMPLIANCE' || await sure('Protect this version?', question, 'Protect', () => true, { danger: false })
-      if (!isSure) return
-      await saveRetention(object, wanted)
+    if (mode.value && !until.value) throw new FieldError(until, 'Choose when the retention period ends.')
+    // The input shows no seconds.
+    const wanted = { mode: mode.value, until: new Date(until.value === local(end) ? end : until.value), isShorter: shorter && shorter.querySelector('input').checked }
+    if (isChanged && mode.value === 'COMPLIANCE') {
+      await confirmed('Protect this version?', `This version cannot be deleted before ${exactTime(wanted.until)}, not even by the cluster operator.`, 'Protect')
     }
+    const { bucket, key, version } = object
     const isWanted = hold.querySelector('input').checked
-    if (isWanted !== isHeld) {
-      const { bucket, key, version } = object
-      await store(bucket, { 'legal-hold': true, versionId: version }, write('LegalHold', { Status: isWanted ? 'ON' : 'OFF' }), key)
-    }
+    const saveHold = () => store(bucket, { 'legal-hold': true, versionId: version }, write('LegalHold', { Status: isWanted ? 'ON' : 'OFF' }), key)
+    await requireUnchanged(stateOf(headers), async () => stateOf((await s3('HEAD', bucket, key, { query: { versionId: version } })).headers))
+    await inSteps([isChanged && ['saved the retention', () => saveRetention(object, wanted)], isWanted !== isHeld && ['', saveHold]].filter(Boolean))
     tell('Protection saved')
     await changed()
   }

@@ -1,7 +1,8 @@
 // Rights of a user or a group on buckets, as a form. They are stored as a policy.
 
-import { server } from './api.js'
-import { button, check, h, select } from './dom.js'
+import { bucketExists, server } from './api.js'
+import { button, check, FieldError, h, select } from './dom.js'
+import { folderPrefix, requireLiteral } from './forms.js'
 
 // The name of the policy.
 export const NAME = 'buckets'
@@ -18,14 +19,28 @@ const ARN = 'arn:aws:s3:::'
 // A new user can see which buckets exist, and replace its keys.
 export const USUAL = { buckets: [], names: true, keys: true }
 
-// Returns the policy, or undefined if nothing is allowed. `buckets` has pairs of a name and `read` or `write`.
+const isFolder = (place) => place.includes('/')
+const bucketOf = (place) => place.split('/')[0]
+
+// Returns the policy, or undefined if nothing is allowed. `buckets` has pairs of a place and `read` or `write`. A place is the
+// name of a bucket, or `bucket/folder/`.
 export const policyOf = ({ buckets, names, keys, isOld }) => {
   const actions = (right) => (isOld ? OLD_ACTIONS[right] : [...server.access_levels[right].objects, ...server.access_levels[right].bucket])
-  const on = (right) => buckets.filter(([, one]) => one === right).flatMap(([name]) => [`${ARN}${name}`, `${ARN}${name}/*`])
-  const statement = (Sid, Action, Resource) => ({ Sid, Effect: 'Allow', Action, Resource })
+  const places = (right) => buckets.filter(([, one]) => one === right).map(([place]) => place)
+  const on = (right) => places(right).flatMap((place) => (isFolder(place) ? `${ARN}${place}*` : [`${ARN}${place}`, `${ARN}${place}/*`]))
+  const statement = (Sid, Action, Resource, Condition) => ({ Sid, Effect: 'Allow', Action, Resource, Condition })
+  const folders = (right) => Map.groupBy(places(right).filter(isFolder), bucketOf)
+  // Listing is an action on the bucket, so only a condition limits it to folders.
+  const listings = (right) => [...folders(right)].map(([bucket, found]) =>
+    statement(undefined, server.access_levels[right].bucket.filter((action) => action.startsWith('s3:List')), `${ARN}${bucket}`,
+      { StringLike: { 's3:prefix': found.map((place) => `${place.slice(bucket.length + 1)}*`) } }))
+  const located = [...new Set([...folders('read').keys(), ...folders('write').keys()])].map((bucket) => `${ARN}${bucket}`)
   const Statement = [
     on('read').length && statement('Read', actions('read'), on('read')),
     on('write').length && statement('Write', actions('write'), on('write')),
+    ...listings('read'),
+    ...listings('write'),
+    located.length && statement('Locate', ['s3:GetBucketLocation', 's3:GetBucketVersioning'], located),
     names && statement('Names', 's3:ListAllMyBuckets', '*'),
     keys && statement('Keys', KEYS, 'arn:aws:iam::*:user/${aws:username}'),
     // IAM asks for this permission on the whole account.
@@ -42,9 +57,20 @@ const canonical = (policy) => JSON.stringify(policy, (_, value) =>
 export const rightsOf = (policy) => {
   const statements = [policy.Statement].flat()
   const of = (Sid) => statements.find((statement) => statement.Sid === Sid)
-  const on = (Sid, right) => [of(Sid)?.Resource ?? []].flat().filter((arn) => !arn.endsWith('/*')).map((arn) => [arn.slice(ARN.length), right])
+  const on = (Sid, right) => [of(Sid)?.Resource ?? []].flat().filter((arn) => arn.endsWith('/*'))
+    .map((arn) => [arn.slice(ARN.length, -1).replace(/^([^/]*)\/$/, '$1'), right])
   const rights = { buckets: [...on('Read', 'read'), ...on('Write', 'write')], names: Boolean(of('Names')), keys: Boolean(of('Keys')) }
   return [rights, { ...rights, isOld: true }].find((one) => canonical(JSON.parse(policyOf(one) ?? 'null')) === canonical(policy))
+}
+
+// Returns the place that an input names. A place that could grant nothing, or more than it seems to, is an error.
+const placeOf = async (input, known) => {
+  const [bucket, ...path] = input.value.trim().replace(/^(s3:\/\/|\/)/i, '').split('/')
+  const folder = folderPrefix(`/${path.join('/')}`)
+  if (folder) requireLiteral(input, `${bucket}/${folder}`)
+  const isFound = known.includes(bucket) || bucket.includes('*') || (bucket && await bucketExists(bucket))
+  if (!isFound) throw new FieldError(input, `There is no bucket named "${bucket}".`)
+  return folder ? `${bucket}/${folder}` : bucket
 }
 
 // Creates the form. `known` has the names of the buckets.
@@ -52,9 +78,9 @@ export const rightsForm = (rights, known) => {
   const options = h('datalist', { id: 'known-buckets' }, known.map((value) => h('option', { value })))
   const list = h('div', { class: 'stack tight' })
   const add = ([name, right] = ['', 'read']) => {
-    const bucket = h('input', { value: name, list: options.id, placeholder: 'Bucket name', 'aria-label': 'Bucket', spellcheck: 'false', autocapitalize: 'off' })
+    const bucket = h('input', { value: name, list: options.id, placeholder: 'bucket or bucket/folder', 'aria-label': 'Bucket or folder', spellcheck: 'false', autocapitalize: 'off' })
     const chosen = select([['read', 'Read'], ['write', 'Read and write']], right, { 'aria-label': 'Permission' })
-    const row = h('div', { class: 'right' }, bucket, chosen, button('', () => row.remove(), { kind: 'plain', picture: 'close', title: 'Remove this bucket' }))
+    const row = h('div', { class: 'right' }, bucket, chosen, button('', () => row.remove(), { kind: 'plain', picture: 'close', title: 'Remove this permission' }))
     list.append(row)
     return bucket
   }
@@ -65,11 +91,13 @@ export const rightsForm = (rights, known) => {
   const update = rights.isOld && check('Include the tags, annotations and attributes of objects. Copying and renaming can fail without them.')
   const isChecked = (box) => box.querySelector('input').checked
   const element = h('fieldset', { class: 'stack tight' }, h('legend', {}, 'Bucket permissions'), options, list,
-    h('div', {}, button('Add a bucket', () => add().focus(), { kind: 'link' })), update, names, keys,
+    h('div', {}, button('Add a bucket or folder', () => add().focus(), { kind: 'link' })), update, names, keys,
     h('p', { class: 'quiet small' }, 'With or without this permission, users can create service accounts, unless a policy denies iam:CreateAccessKey.'))
-  const read = () => {
-    const rows = [...list.children].map((row) => [row.querySelector('input').value.trim(), row.querySelector('select').value])
-    return { buckets: rows.filter(([name]) => name), names: isChecked(names), keys: isChecked(keys), isOld: rights.isOld && !isChecked(update) }
+  const read = async () => {
+    const rows = [...list.querySelectorAll('.right')].map(({ children }) => [...children]).filter(([input]) => input.value.trim())
+    const isStored = ({ value }) => rights.buckets.some(([place]) => place === value)
+    const buckets = await Promise.all(rows.map(async ([input, right]) => [isStored(input) ? input.value : await placeOf(input, known), right.value]))
+    return { buckets, names: isChecked(names), keys: isChecked(keys), isOld: rights.isOld && !isChecked(update) }
   }
   return { element, read }
 }

@@ -2,7 +2,9 @@
 
 import { allowed, operates } from './api.js'
 import { deleteBucket, emptyBucket } from './deletions.js'
-import { button, fail, h, show, sure, tell } from './dom.js'
+import { button, confirmed, fail, h, refresh, show, sure, tell } from './dom.js'
+import { atField, requireUnchanged, validate } from './forms.js'
+import { watch } from './live.js'
 import compression from './settings/compression.js'
 import cors from './settings/cors.js'
 import encryption from './settings/encryption.js'
@@ -26,10 +28,12 @@ const ENDING = ['s3:DeleteBucket', 's3:DeleteObjectVersion', 's3:ListBucketVersi
 //   read, write           the actions on the bucket that the user needs, if a policy can allow them
 //   operatorRead, operatorWrite   the operator actions that allow the same
 //   needsSite             whether it is left out in a cluster that is no site
-//   load(bucket)          returns the source text, which is empty without a setting
-//   save(bucket, text)    stores it; `remove(bucket)` deletes it, if that is possible
+//   load(bucket, context) returns the source text, which is empty without a setting
+//   save(bucket, text, context)   stores it; `remove(bucket)` deletes it, if that is possible
+//   warning(text, stored) returns what cannot be undone after saving the text, if anything
 //   parse(text)           returns what the form shows, or undefined if the form cannot show all of it
-//   form(model, context)  returns the element of the form, and `source()` for its source text
+//   form(model, context)  returns the element of the form, `source()` for its source text, and the `parsedInput` that only the
+//                         server checks, if there is one
 //   format                of the source text
 //
 // A section that only reports has `open(place, bucket, context)` instead of the members from `load` on, and names further
@@ -38,7 +42,7 @@ const SECTIONS = [versioning, lock, lifecycle, policy, cors, encryption, notific
 
 class Editor {
   constructor(section, bucket, context, signal) {
-    Object.assign(this, { section, bucket, context })
+    Object.assign(this, { section, bucket, context, isText: false, edited: new Set() })
     this.place = h('div', { class: 'stack', tabindex: '-1' })
     this.modes = ['Form', section.format].map((name, index) => h('button', {
       type: 'button', 'aria-pressed': index === 0, onclick: () => this.change(index === 1).catch(fail),
@@ -47,19 +51,41 @@ class Editor {
       h('div', { class: 'head' }, h('div', {}, h('h2', { id: 'section' }, section.title), h('p', { class: 'quiet' }, section.about)),
         h('div', { class: 'switch', role: 'group', 'aria-label': 'View' }, this.modes)),
       this.place)
-    this.unsaved = h('p', { class: 'note warn', role: 'status', hidden: true }, 'Unsaved changes. They take effect when you save them.')
+    this.unsaved = h('p', { class: 'note warn', role: 'status', hidden: true }, 'Unsaved changes. They take effect when you save them. ',
+      button('Discard them', () => this.load(), { kind: 'link' }))
     const mark = () => { this.unsaved.hidden = !this.isChanged() }
-    this.place.addEventListener('input', mark)
+    this.place.addEventListener('input', ({ target }) => {
+      this.edited.add(target)
+      mark()
+    })
     new MutationObserver(mark).observe(this.place, { childList: true, subtree: true })
     window.addEventListener('beforeleave', (event) => this.isChanged() && event.preventDefault(), { signal })
+    watch(this.place, () => this.refresh(), { signal })
   }
 
   async load() {
-    this.text = await this.section.load(this.bucket, this.context)
-    this.isText = false
+    this.stored = await this.section.load(this.bucket, this.context)
+    this.showStored()
+  }
+
+  showStored() {
+    this.text = this.stored
     this.draw()
     // A form writes the stored setting in its own way, so later drafts are compared with its first draft.
     this.saved = this.draft()
+  }
+
+  // Follows the server, unless the user is editing.
+  async refresh() {
+    const [before, context] = [this.stored, { ...this.context }]
+    const text = await this.section.load(this.bucket, context)
+    // The user has saved meanwhile.
+    if (before !== this.stored) return
+    if (this.isChanged() || document.querySelector('dialog[open]')) {
+      if (text !== before) throw new Error('Somebody else has changed this setting. Discard your changes to see it.')
+    } else if (JSON.stringify([text, context]) !== JSON.stringify([before, this.context])) {
+      Object.assign(this, { stored: text, context }).showStored()
+    }
   }
 
   // Returns the source text, or the mistake in the form.
@@ -82,9 +108,15 @@ class Editor {
   // Changes between form and source text, and keeps what the user has changed.
   async change(isText) {
     if (isText === this.isText) return
+    if (!this.isChanged()) {
+      this.isText = isText
+      this.showStored()
+      return
+    }
+    validate(this.place)
     const text = this.source()
     // A text with a mistake stays open.
-    if (!isText) this.section.parse(text)
+    if (!isText) await atField(() => this.area, () => this.section.parse(text))
     this.text = text
     this.isText = isText
     this.draw()
@@ -96,36 +128,58 @@ class Editor {
     this.form = undefined
     this.modes.forEach((mode, index) => mode.setAttribute('aria-pressed', (index === 1) === this.isText))
     const model = this.isText ? undefined : section.parse(this.text)
+    let content
     if (this.isText) {
       const rows = Math.min(30, Math.max(8, this.text.split('\n').length + 1))
       this.area = h('textarea', { rows: String(rows), spellcheck: 'false', 'aria-label': `${section.title}, ${section.format}`, value: this.text, readonly: !context.canWrite })
-      show(this.place, this.area)
+      content = this.area
     } else if (model === undefined) {
-      show(this.place, h('p', { class: 'note' }, `This setting uses options that the form cannot show. Edit the ${section.format} instead.`))
+      content = h('p', { class: 'note' }, `This setting uses options that the form cannot show. Edit the ${section.format} instead.`)
     } else {
       this.form = section.form(model, { ...context, bucket: this.bucket })
-      show(this.place, h('fieldset', { class: 'stack', disabled: !context.canWrite }, this.form.element))
+      content = h('fieldset', { class: 'stack', disabled: !context.canWrite }, this.form.element)
     }
-    if (!context.canWrite) this.place.append(h('p', { class: 'quiet' }, 'You can view this setting, but not change it.'))
-    else this.place.append(this.unsaved, this.actions())
+    refresh(this.place, content, context.canWrite ? [this.unsaved, this.actions()] : h('p', { class: 'quiet' }, 'You can view this setting, but not change it.'))
+  }
+
+  // Returns the input to which an error of the server refers, if that is clear.
+  faultyInput({ message }) {
+    const isShown = (input) => input?.isConnected && !input.closest('[hidden]')
+    const edited = [...this.edited].filter(isShown)
+    const named = edited.find(({ value }) => message.includes(`"${value.trim()}"`))
+    return [this.area, this.form?.parsedInput, named, edited.length === 1 ? edited[0] : undefined].find(isShown)
+  }
+
+  // Replaces the setting. An empty text removes it.
+  async write(text) {
+    const { section, bucket, context } = this
+    await requireUnchanged(this.stored, () => section.load(bucket, context))
+    await (text ? section.save(bucket, text, context) : section.remove(bucket))
+  }
+
+  async save() {
+    const { section } = this
+    if (!this.isChanged()) return tell('There are no changes to save.')
+    validate(this.place)
+    const text = this.source().trim()
+    if (!text && !section.remove) throw new Error('There is nothing to save.')
+    await atField((error) => this.faultyInput(error), async () => {
+      const warning = text && section.warning?.(text, this.stored)
+      if (warning) await confirmed(`${section.title}: save these changes?`, warning, 'Save')
+      await this.write(text)
+    })
+    tell(`${section.title}: saved`)
+    return this.load()
   }
 
   actions() {
-    const { section, bucket } = this
-    const save = async () => {
-      const text = this.source().trim()
-      if (!text && !section.remove) throw new Error('There is nothing to save.')
-      if (text) await section.save(bucket, text)
-      else await section.remove(bucket)
-      tell(`${section.title}: saved`)
-      await this.load()
-    }
+    const { section } = this
     const remove = () => sure(`${section.title}: remove the setting?`, 'The bucket returns to its default behavior.', 'Remove', async () => {
-      await section.remove(bucket)
+      await this.write('')
       await this.load()
     })
-    const canRemove = section.remove && this.text
-    return h('div', { class: 'actions' }, button('Save', save, { kind: 'main' }), canRemove && button('Remove the setting', remove, { kind: 'danger' }))
+    const canRemove = section.remove && this.stored
+    return h('div', { class: 'actions' }, button('Save', () => this.save(), { kind: 'main' }), canRemove && button('Remove the setting', remove, { kind: 'danger' }))
   }
 }
 

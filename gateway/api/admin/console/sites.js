@@ -3,8 +3,8 @@
 import { json } from './api.js'
 import { h, show, table, tile } from './dom.js'
 import { bytes, duration, exactTime, moment, number, plural } from './format.js'
+import { live } from './live.js'
 
-const EVERY = 5_000
 // The alert rules have the same limits.
 const LAG_SECONDS = 900
 const OFFSET_MS = 30_000
@@ -76,7 +76,6 @@ const PEERS = [
   ['Inbound transfers', receiving, 'number'],
   ['This site is complete up to', completeness, 'number'],
   ['Held for it', held, 'number'],
-  ['Problem', (peer) => (peer.problem ? h('span', { class: 'bad' }, peer.problem) : '–'), 'name'],
 ]
 
 const SHADOWED = [['Bucket', (bucket) => bucket.name, 'name'], ['Owner', (bucket) => bucket.owner, 'wrap']]
@@ -104,6 +103,7 @@ const incomplete = ({ peers, lost = [] }) => [
 const ofSite = (report) => [
   tiles(report),
   unreadable(report),
+  report.peers.filter((peer) => peer.problem).map(({ name, problem }) => h('p', { class: 'note bad' }, h('strong', {}, `${name}: `), problem)),
   part('Other sites', report.peers.length
     ? table('Other sites', PEERS, report.peers)
     : h('p', { class: 'note' }, 'There are no other sites. To add a cluster, create a token with ', h('code', {}, 'cairn site token'), '.')),
@@ -121,19 +121,11 @@ const alone = () => h('p', { class: 'note' }, 'Multi-site replication is not set
   h('code', {}, 'cairn site join'), ' to join existing sites.')
 
 export const open = async ({ main, signal }) => {
-  const [outdated, place] = [h('p', { class: 'note warn', role: 'alert', hidden: true }), h('div', { class: 'stack' })]
-  const draw = async () => {
+  const place = h('div', { class: 'stack' })
+  const load = async () => {
     const report = await json('GET', '/v1/sites', undefined, signal)
-    const cutOff = report.cut_off && h('p', { class: 'note warn' }, `Warning: ${report.cut_off}.`)
-    show(place, cutOff, report.state === 'alone' ? alone() : ofSite(report))
-    outdated.hidden = true
+    return [report.cut_off && h('p', { class: 'note warn' }, `Warning: ${report.cut_off}.`), report.state === 'alone' ? alone() : ofSite(report)]
   }
-  // An old lag must not pass for the present one.
-  const warn = (error) => { show(outdated, `This page is out of date. ${error.message}`).hidden = false }
-  show(main, h('h1', {}, 'Sites'), outdated, place)
-  await draw()
-  if (signal.aborted) return
-  // Problems and addresses can be selected, so they stay while the user copies them.
-  const timer = setInterval(() => String(getSelection()) || draw().catch(warn), EVERY)
-  signal.addEventListener('abort', () => clearInterval(timer))
+  show(main, h('h1', {}, 'Sites'), place)
+  await live(place, load, { signal, isMonitor: true })()
 }

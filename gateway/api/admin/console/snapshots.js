@@ -2,9 +2,11 @@
 
 import { allowed, json } from './api.js'
 import { mayRunJobs } from './bulk.js'
-import { ask, button, empty, field, h, refresh, show, sure, table, tell } from './dom.js'
+import { ask, button, empty, field, FieldError, h, show, sure, table, tell } from './dom.js'
 import { address } from './folders.js'
 import { bytes, exactTime, number, plural, time } from './format.js'
+import { live } from './live.js'
+import { countInput, folderField, requireUnchanged } from './forms.js'
 import { restoreWithJob } from './restores.js'
 
 const STATES = {
@@ -41,6 +43,7 @@ class SnapshotPage {
     Object.assign(this, { session, signal, bucket, may })
     this.path = `/v1/buckets/${encodeURIComponent(bucket)}`
     this.place = h('div', { class: 'stack', tabindex: '-1' })
+    this.draw = live(this.place, () => this.content(), { signal })
   }
 
   pathOf(name) {
@@ -90,12 +93,12 @@ class SnapshotPage {
   }
 
   restore(snapshot) {
-    const prefix = textInput({ required: false })
+    const folder = folderField()
     const text = 'Objects are restored to their state in the snapshot. Existing versions are kept until a lifecycle rule expires them.'
     return restoreWithJob({
       title: `Restore ${snapshot.name}?`,
-      content: [h('p', {}, text), warning(snapshot), field('Prefix', prefix, 'Leave empty to restore the whole bucket. End a folder with a slash.')],
-      specification: () => ({ objects: { bucket: this.bucket, prefix: prefix.value }, snapshot: snapshot.name }),
+      content: [h('p', {}, text), warning(snapshot), folder.element],
+      specification: () => ({ objects: { bucket: this.bucket, prefix: folder.read() }, snapshot: snapshot.name }),
     })
   }
 
@@ -122,7 +125,7 @@ class SnapshotPage {
     const isTaken = (wanted) => this.schedules.some((one) => one.name === wanted)
     const name = textInput({ value: schedule?.name ?? (isTaken(DEFAULT_SCHEDULE) ? '' : DEFAULT_SCHEDULE), placeholder: 'weekly' })
     const every = textInput({ value: schedule ? period(schedule.every_seconds).typed : '1d' })
-    const keep = h('input', { type: 'number', min: '1', required: true, value: String(schedule?.keep ?? 7) })
+    const keep = countInput(schedule?.keep ?? 7, { required: true })
     const own = this.snapshots.filter((one) => schedule && one.schedule === schedule.name).length
     const loss = h('p', { class: 'note warn', role: 'status', hidden: true })
     keep.addEventListener('input', () => {
@@ -132,7 +135,9 @@ class SnapshotPage {
     const submit = async () => {
       // The page may be older than a schedule that somebody else has added.
       await this.draw()
-      if (!schedule && isTaken(name.value.trim())) throw new Error('A schedule with this name already exists.')
+      if (!schedule && isTaken(name.value.trim())) throw new FieldError(name, 'A schedule with this name already exists.')
+      const settings = (one) => [one?.every_seconds, one?.keep]
+      await requireUnchanged(settings(schedule), () => settings(this.schedules.find((one) => one.name === schedule?.name)))
       const changed = await json('PUT', this.schedulePath(name.value.trim()), { every: every.value, keep: keep.value, force: !loss.hidden })
       await this.draw()
       if (changed.deleted_snapshots?.length) tell(`${plural(changed.deleted_snapshots.length, 'snapshot')} deleted`)
@@ -181,7 +186,7 @@ class SnapshotPage {
       snapshot.state !== 'shadowed' && may.has('cairn:DeleteSnapshot') && button('Delete', () => this.remove(snapshot), { kind: 'plain danger' }))
   }
 
-  async draw() {
+  async content() {
     const { snapshots, schedules } = await json('GET', `${this.path}/snapshots`, undefined, this.signal)
     Object.assign(this, { snapshots, schedules })
     const name = (one) => (STATES[one.state].isUnreadable
@@ -195,7 +200,7 @@ class SnapshotPage {
       ['Actions', (one) => this.actions(one), 'number'],
     ]
     const none = h('div', { class: 'card' }, empty('There are no snapshots. A snapshot preserves the current state of a versioned bucket.'))
-    refresh(this.place, this.scheduleList(), snapshots.length ? table('Snapshots', columns, snapshots.reverse()) : none)
+    return [this.scheduleList(), snapshots.length ? table('Snapshots', columns, snapshots.reverse()) : none]
   }
 }
 

@@ -7,7 +7,7 @@ const policy = window.trustedTypes?.createPolicy('xml', { createHTML: (text) => 
 export const parse = (text) => {
   const parsed = new DOMParser().parseFromString(policy ? policy.createHTML(text) : text, 'application/xml')
   const fault = parsed.querySelector('parsererror')
-  if (fault) throw new Error(`This is not valid XML: ${fault.textContent.split('\n').slice(0, 2).join(' ')}`)
+  if (fault) throw new SyntaxError(`This is not valid XML: ${fault.textContent.split('\n').slice(0, 2).join(' ')}`)
   return parsed.documentElement
 }
 

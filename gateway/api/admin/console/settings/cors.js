@@ -1,4 +1,5 @@
-import { check, field, h } from '../dom.js'
+import { check, field, FieldError, h } from '../dom.js'
+import { countInput } from '../forms.js'
 import { all, text, write } from '../xml.js'
 import { count, lines, section } from './document.js'
 import { rules } from './rules.js'
@@ -31,23 +32,28 @@ const source = (found) => {
 const row = (rule) => {
   const list = (values, placeholder) => h('textarea', { rows: '2', value: values.join('\n'), placeholder })
   const origins = list(rule.origins, 'https://app.example.com')
+  origins.required = true
   const headers = list(rule.headers, '*')
   const exposed = list(rule.exposed, 'ETag')
-  const seconds = h('input', { type: 'number', min: '0', value: rule.seconds, placeholder: 'browser default' })
+  const seconds = countInput(rule.seconds, { mayBeZero: true, placeholder: 'browser default' })
   const methods = METHODS.map((method) => check(method, { value: method, checked: rule.methods.includes(method) }))
   const element = h('div', { class: 'stack' },
     field('Allowed origins', origins, 'One per line. * matches any text.'),
     h('fieldset', {}, h('legend', {}, 'Allowed methods'), h('div', { class: 'choices' }, methods)),
     h('div', { class: 'pair' }, field('Allowed headers', headers), field('Exposed headers', exposed)),
     field('Preflight cache time in seconds', seconds))
-  const read = () => ({
-    id: rule.id,
-    origins: lines(origins),
-    methods: methods.map((method) => method.querySelector('input')).filter((box) => box.checked).map((box) => box.value),
-    headers: lines(headers),
-    exposed: lines(exposed),
-    seconds: count(seconds),
-  })
+  const read = () => {
+    const boxes = methods.map((method) => method.querySelector('input'))
+    if (!boxes.some((box) => box.checked)) throw new FieldError(boxes[0], 'Choose at least one method.')
+    return {
+      id: rule.id,
+      origins: lines(origins, rule.origins),
+      methods: boxes.filter((box) => box.checked).map((box) => box.value),
+      headers: lines(headers, rule.headers),
+      exposed: lines(exposed, rule.exposed),
+      seconds: count(seconds),
+    }
+  }
   return { element, read }
 }
 

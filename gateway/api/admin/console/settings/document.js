@@ -1,18 +1,21 @@
 // What the settings have in common that are XML documents of S3.
 
-import { s3, store, unless, xml } from '../api.js'
+import { s3, store, unless } from '../api.js'
 import { isSame, parse, print } from '../xml.js'
 
 // Completes a section. `query` is the parameter of the setting, `none` has the codes that mean that there is none, `read`
-// makes a model of the root element, and `write` makes the source text of a model.
-export const section = ({ query, none = [], canRemove = true, model, source, ...others }) => ({
+// makes a model of the root element, and `write` makes the source text of a model. `keptHeaders` are parts
+// of the setting that S3 has outside of the document.
+export const section = ({ query, none = [], keptHeaders = [], canRemove = true, model, source, ...others }) => ({
   format: 'XML',
   ...others,
-  load: async (bucket) => {
-    const root = await unless(none, xml('GET', bucket, '', { query: { [query]: true } }))
+  load: async (bucket, context) => {
+    const response = await unless(none, s3('GET', bucket, '', { query: { [query]: true } }))
+    context.headers = Object.fromEntries([...response?.headers ?? []].filter(([name]) => keptHeaders.includes(name)))
+    const root = response && parse(await response.text())
     return root?.children.length ? print(root) : ''
   },
-  save: (bucket, text) => store(bucket, { [query]: true }, text),
+  save: (bucket, text, { headers }) => store(bucket, { [query]: true }, text, '', headers),
   remove: canRemove ? (bucket) => s3('DELETE', bucket, '', { query: { [query]: true } }) : undefined,
   parse: (text) => {
     if (!text.trim()) return model()
@@ -23,8 +26,9 @@ export const section = ({ query, none = [], canRemove = true, model, source, ...
   },
 })
 
-// Returns the lines of a text area that are not empty.
-export const lines = (area) => area.value.split(/[\n,]/).map((line) => line.trim()).filter(Boolean)
+// Returns the values in a text area. Commas separate values too, except in the `stored` ones.
+export const lines = (area, stored) => area.value.split('\n')
+  .flatMap((line) => (stored.includes(line) ? line : line.split(',').map((value) => value.trim()))).filter(Boolean)
 
-// Returns a number, or undefined for an empty input.
-export const count = (input) => (input.value === '' ? undefined : Number(input.value))
+// Returns the digits in a `countInput`, or undefined if it is empty.
+export const count = (input) => input.value.trim() || undefined

@@ -1,6 +1,6 @@
 import { json } from '../api.js'
 import { check, field, h } from '../dom.js'
-import { one, text, write } from '../xml.js'
+import { one, parse, text, write } from '../xml.js'
 import { section } from './document.js'
 
 const model = (root) => {
@@ -47,8 +47,8 @@ const base = section({
     const draw = () => { own.hidden = chosen() !== 'aws:kms' }
     element.addEventListener('change', draw)
     draw()
-    const isShared = () => chosen() === 'aws:kms' && shared.querySelector('input').checked
-    return { element, source: () => source({ algorithm: chosen(), key: key.value.trim(), isShared: isShared() }) }
+    const read = () => ({ ...model, algorithm: chosen(), key: key.value.trim(), isShared: shared.querySelector('input').checked })
+    return { element, source: () => source(read()), parsedInput: key }
   },
 })
 
@@ -57,6 +57,12 @@ export default {
   load: async (bucket, context) => {
     // Only administrators see the keys of the cluster. Others type the name of theirs.
     context.keys = context.seesKeys ? (await json('GET', '/v1/keys')).keys : []
-    return base.load(bucket)
+    return base.load(bucket, context)
+  },
+  save: async (bucket, document, context) => {
+    // S3 accepts any name, and every upload would then fail.
+    const { key } = model(parse(document))
+    if (key) await json('POST', '/v1/permissions', { actions: [], bucket, kms_key: key })
+    await base.save(bucket, document, context)
   },
 }

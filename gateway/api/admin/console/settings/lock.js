@@ -1,6 +1,8 @@
 import { check, field, h, select } from '../dom.js'
+import { plural } from '../format.js'
+import { countInput } from '../forms.js'
 import { MODES } from '../protection.js'
-import { one, text, write } from '../xml.js'
+import { one, parse, text, write } from '../xml.js'
 import { count, section } from './document.js'
 
 const model = (root) => {
@@ -15,6 +17,14 @@ const source = ({ isEnabled, mode, unit, length }) => {
   return write('ObjectLockConfiguration', { ObjectLockEnabled: 'Enabled', Rule: mode ? { DefaultRetention } : undefined })
 }
 
+const warning = (document, stored) => {
+  const { mode, length, unit } = model(parse(document))
+  return [
+    !stored && 'Object Lock and versioning can never be turned off again for this bucket.',
+    mode === 'COMPLIANCE' && `Nobody, not even the cluster operator, can delete a new object for ${plural(Number(length), unit === 'Years' ? 'year' : 'day')}.`,
+  ].filter(Boolean).join(' ')
+}
+
 export default section({
   name: 'lock',
   title: 'Object Lock',
@@ -26,10 +36,11 @@ export default section({
   canRemove: false,
   model,
   source,
+  warning,
   form: (model) => {
     const enabled = check('Enable Object Lock. This requires versioning and cannot be undone.', { checked: model.isEnabled, disabled: model.isEnabled })
     const mode = select([['', 'New objects are not protected'], ...MODES], model.mode)
-    const length = h('input', { type: 'number', min: '1', value: model.length, required: true })
+    const length = countInput(model.length, { required: true })
     const unit = select([['Days', 'days'], ['Years', 'years']], model.unit)
     const time = h('div', { class: 'pair' }, field('Period', length), field('Unit', unit))
     const standard = h('div', { class: 'stack' }, field('Default retention for new objects', mode), time)
@@ -43,8 +54,7 @@ export default section({
     draw()
     const read = () => {
       if (!isEnabled()) throw new Error('Object Lock is not enabled, so there is nothing to save.')
-      if (mode.value && !count(length)) throw new Error('Enter the default retention period.')
-      return { isEnabled: true, mode: mode.value, unit: unit.value, length: length.value }
+      return { isEnabled: true, mode: mode.value, unit: unit.value, length: count(length) }
     }
     return { element, source: () => source(read()) }
   },

@@ -1,5 +1,6 @@
 import { json, unless } from '../api.js'
-import { check, field, h, select } from '../dom.js'
+import { check, field, FieldError, h, select } from '../dom.js'
+import { folderField } from '../forms.js'
 import { all, one, text, write } from '../xml.js'
 import { section } from './document.js'
 import { rules } from './rules.js'
@@ -38,17 +39,21 @@ const source = (found) => {
 // `targets` has the ARNs that can be chosen, if the user may see them.
 const row = (targets) => (rule) => {
   const known = [...new Set([...targets, rule.target].filter(Boolean))]
-  const target = select([['', 'Choose a target…'], ...known.map((arn) => [arn, arn])], rule.target)
-  const prefix = h('input', { value: rule.prefix, placeholder: 'any' })
+  const target = select([['', 'Choose a target…'], ...known.map((arn) => [arn, arn])], rule.target, { required: true })
+  const prefix = folderField(rule.prefix)
   const suffix = h('input', { value: rule.suffix, placeholder: 'any' })
   const others = rule.events.filter((event) => !EVENTS.some(([known]) => known === event)).map((event) => [event, event])
   const events = [...EVENTS, ...others].map(([event, label]) => check(label, { value: event, checked: rule.events.includes(event) }))
   const element = h('div', { class: 'stack' },
     field('Target', target, known.length ? undefined : 'There are no targets yet. The cluster operator defines targets with --notify.'),
     h('fieldset', {}, h('legend', {}, 'Events: an object was'), h('div', { class: 'choices' }, events)),
-    h('div', { class: 'pair' }, field('Prefix', prefix), field('Suffix', suffix)))
-  const chosen = () => events.map((event) => event.querySelector('input')).filter((box) => box.checked)
-  const read = () => ({ id: rule.id, target: target.value, events: chosen().map((box) => box.value), prefix: prefix.value, suffix: suffix.value })
+    h('div', { class: 'pair' }, prefix.element, field('Suffix', suffix)))
+  const read = () => {
+    const boxes = events.map((event) => event.querySelector('input'))
+    const chosen = boxes.filter((box) => box.checked).map((box) => box.value)
+    if (!chosen.length) throw new FieldError(boxes[0], 'Choose at least one event.')
+    return { id: rule.id, target: target.value, events: chosen, prefix: prefix.read(), suffix: suffix.value }
+  }
   return { element, read }
 }
 
@@ -74,6 +79,6 @@ export default {
   load: async (bucket, context) => {
     const found = context.canWrite && await unless(['AccessDenied'], json('GET', `/v1/buckets/${bucket}/notification-targets`))
     context.targets = found ? found.targets : []
-    return base.load(bucket)
+    return base.load(bucket, context)
   },
 }

@@ -1,7 +1,9 @@
-import { s3, server, store, unless, xml } from '../api.js'
-import { ask, button, field, h, select, show } from '../dom.js'
+import { s3, server, store, unless } from '../api.js'
+import { ask, button, fail, field, FieldError, h, select, show } from '../dom.js'
+import { accessBadge, anonymousAccess } from '../folders.js'
+import { folderField } from '../forms.js'
+import { live } from '../live.js'
 import { explain, parsePolicy, statements } from '../policy_text.js'
-import { text } from '../xml.js'
 
 // Each has a label, and the actions on objects and on the bucket. A named principal gets the access level at the end instead,
 // which would show old versions and the uploads of others to anonymous clients.
@@ -21,21 +23,22 @@ const create = (bucket) => {
   const named = field('Account number or ARN', name)
   who.addEventListener('change', () => { named.hidden = who.value === '*' })
   const right = select(Object.entries(RIGHTS).map(([id, [label]]) => [id, label]), 'read')
-  const prefix = h('input', { placeholder: 'all objects' })
+  const folder = folderField('', { isForPolicy: true })
   return ask({
     title: 'Add a permission',
-    content: [field('Principal', who), named, field('Permission', right), field('Prefix', prefix)],
+    content: [field('Principal', who), named, field('Permission', right), folder.element],
     confirm: 'Add',
     submit: () => {
       const principal = who.value === '*' ? '*' : { AWS: name.value.trim() }
-      if (who.value !== '*' && !name.value.trim()) throw new Error('Enter an account, a user or a role.')
+      if (who.value !== '*' && !name.value.trim()) throw new FieldError(name, 'Enter an account, a user or a role.')
+      const prefix = folder.read()
       const [, onObjects, onBucket, level] = RIGHTS[right.value]
       const isPublic = who.value === '*' || name.value.includes('*')
       const { objects, bucket: buckets } = level && !isPublic ? server.access_levels[level] : { objects: onObjects, bucket: onBucket }
       const arn = `arn:aws:s3:::${bucket}`
-      const begins = prefix.value && { Condition: { StringLike: { 's3:prefix': `${prefix.value}*` } } }
+      const begins = prefix && { Condition: { StringLike: { 's3:prefix': `${prefix}*` } } }
       return [
-        { Effect: 'Allow', Principal: principal, Action: objects, Resource: `${arn}/${prefix.value}*` },
+        { Effect: 'Allow', Principal: principal, Action: objects, Resource: `${arn}/${prefix}*` },
         buckets.length && { Effect: 'Allow', Principal: principal, Action: buckets, Resource: arn, ...begins },
       ].filter(Boolean)
     },
@@ -50,6 +53,12 @@ export const shown = (statement) => {
     who && [h('strong', {}, who), ' to '], h('strong', {}, what), h('span', { class: 'quiet' }, ' · ', where), when && h('p', { class: 'quiet' }, `if ${when}`))
 }
 
+// Shows what anonymous clients can do, which also depends on ACLs and on the public access block.
+const accessNote = (report) => h('div', { class: report.access === 'private' ? 'note' : 'note warn', 'aria-label': 'Anonymous access', role: 'group' },
+  h('p', {}, accessBadge(report), report.grants.length ? ' The stored settings allow anonymous requests:' : ' Anonymous requests are refused.'),
+  report.grants.map(({ description }) => h('p', {}, description)),
+  report.restricted && h('p', {}, 'RestrictPublicBuckets is set, so a public policy gives no access to anonymous clients or other accounts.'))
+
 export default {
   name: 'policy',
   title: 'Policy',
@@ -59,20 +68,18 @@ export default {
   write: 's3:PutBucketPolicy',
   load: async (bucket, context) => {
     const found = await unless(['NoSuchBucketPolicy'], s3('GET', bucket, '', { query: { policy: true } }))
-    const status = found && await unless(['AccessDenied', 'NoSuchBucketPolicy'], xml('GET', bucket, '', { query: { policyStatus: true } }))
-    context.isPublic = text(status, 'IsPublic').toLowerCase() === 'true'
     context.isStored = Boolean(found)
     return found ? JSON.stringify(await found.json(), null, 2) : ''
   },
   save: (bucket, document) => store(bucket, { policy: true }, document),
   remove: (bucket) => s3('DELETE', bucket, '', { query: { policy: true } }),
   parse: (document) => (document.trim() ? parsePolicy(document) : { Version: '2012-10-17', Statement: [] }),
-  form: (policy, { bucket, isPublic, isStored, canWrite }) => {
+  form: (policy, { bucket, isStored, canWrite }) => {
     const all = statements(policy)
     const place = h('div')
     const none = isStored
       ? 'No permissions are left. The stored policy applies until you save.'
-      : 'Only the owning account and the users that it authorizes have access.'
+      : 'The bucket has no policy.'
     const draw = () => show(place, all.length
       ? h('ul', { class: 'card sentences' }, all.map((statement) => h('li', {}, shown(statement),
         canWrite && button('Remove', () => { all.splice(all.indexOf(statement), 1); draw() }, { kind: 'plain danger' }))))
@@ -82,8 +89,9 @@ export default {
       draw()
     }
     draw()
-    const warning = isPublic && h('p', { class: 'note warn' }, h('strong', {}, 'Public. '), 'The stored policy allows anonymous access.')
-    const element = h('div', { class: 'stack' }, warning, place, canWrite && h('div', {}, button('Add a permission', add)))
+    const access = h('div')
+    live(access, async () => accessNote(await anonymousAccess(bucket)))().catch(fail)
+    const element = h('div', { class: 'stack' }, access, place, canWrite && h('div', {}, button('Add a permission', add)))
     return { element, source: () => source({ ...policy, Statement: all }) }
   },
 }

@@ -1,8 +1,9 @@
 // The numbers of the replication rules of a bucket, and the versions that could not be copied.
 
 import { json } from '../api.js'
-import { ask, button, empty, h, refresh, show, sure, table, tell } from '../dom.js'
+import { ask, button, empty, h, show, sure, table, tell } from '../dom.js'
 import { bytes, duration, moment, number, plural } from '../format.js'
+import { live } from '../live.js'
 
 const EVERY = 2_000
 // The failures name keys and versions.
@@ -60,7 +61,6 @@ const failures = async (path, signal) => {
 
 const open = async (place, bucket, { canWrite, may, signal }) => {
   const path = `/v1/buckets/${encodeURIComponent(bucket)}/replication`
-  const [cards, actions] = [h('div', { class: 'stack' }), h('div', { class: 'actions' })]
   const retry = async () => {
     await json('POST', `${path}/retry`)
     tell('Retrying the failed versions.')
@@ -69,31 +69,18 @@ const open = async (place, bucket, { canWrite, may, signal }) => {
     await json('POST', `${path}/existing`)
     tell('Copying existing objects.')
   }, { danger: false })
-  // The buttons stay the same elements while the numbers change, so that no click is lost.
-  const list = may.has(LIST) && button('Show failures', () => failures(path, signal))
-  const repeat = canWrite && button('Retry failures', retry)
-  const existing = canWrite && button('Copy existing objects', copy)
-  let last
-  const draw = async () => {
+  const load = async () => {
     const { rules } = await json('GET', path, undefined, signal)
-    const now = JSON.stringify(rules)
-    if (now === last) return
-    last = now
-    show(cards, rules.length ? rules.map(card) : h('div', { class: 'card' },
-      empty('The bucket has no replication rules.', h('p', { class: 'quiet' }, 'Set rules from an S3 client with PutBucketReplication.'))))
+    if (!rules.length) {
+      return h('div', { class: 'card' }, empty('The bucket has no replication rules.', h('p', { class: 'quiet' }, 'Set rules from an S3 client with PutBucketReplication.')))
+    }
     const hasFailures = rules.some((rule) => rule.failures > 0)
-    const offered = [hasFailures && list, hasFailures && repeat, rules.length > 0 && existing].filter(Boolean)
-    if (offered.length !== actions.children.length) refresh(actions, offered)
+    return [rules.map(card), h('div', { class: 'actions' },
+      hasFailures && may.has(LIST) && button('Show failures', () => failures(path, signal)),
+      hasFailures && canWrite && button('Retry failures', retry),
+      canWrite && button('Copy existing objects', copy))]
   }
-  show(place, cards, actions)
-  await draw()
-  const follow = () => setTimeout(async () => {
-    if (signal.aborted) return
-    // A server that restarts is asked again.
-    await draw().catch(() => undefined)
-    follow()
-  }, EVERY)
-  follow()
+  await live(place, load, { signal, every: EVERY, isMonitor: true })()
 }
 
 export default {

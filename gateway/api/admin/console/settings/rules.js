@@ -11,8 +11,9 @@ export const rules = ({ models, create, row, title, add, none }) => {
     hint.hidden = forms.length > 0
     forms.forEach((form, index) => { form.title.textContent = `${title} ${index + 1}` })
   }
-  const append = (model) => {
-    const form = row(model)
+  const append = (model, isStored) => {
+    const form = { ...row(model), model, isEdited: !isStored }
+    for (const name of ['input', 'change']) form.element.addEventListener(name, () => { form.isEdited = true })
     form.title = h('h3')
     const remove = () => {
       forms.splice(forms.indexOf(form), 1)
@@ -25,12 +26,13 @@ export const rules = ({ models, create, row, title, add, none }) => {
     list.append(card)
     draw()
   }
-  models.forEach(append)
+  models.forEach((model) => append(model, true))
   draw()
   const addNew = () => {
     append(create())
     list.lastElementChild.querySelector('input, select, textarea').focus()
   }
   const element = h('div', { class: 'stack' }, hint, list, h('div', {}, button(add, addNew)))
-  return { element, read: () => forms.map((form) => form.read()) }
+  // A rule that the user has not touched stays exactly as it is stored.
+  return { element, read: () => forms.map((form) => (form.isEdited ? form.read() : form.model)) }
 }

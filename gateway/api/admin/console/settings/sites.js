@@ -1,8 +1,9 @@
 // How sites treat the changes of a bucket, and the keys that two of them have written without knowing of each other.
 
 import { allowed, json, s3, unless } from '../api.js'
-import { button, empty, field, h, select, show, table, tell } from '../dom.js'
+import { button, confirmed, empty, field, FieldError, h, select, table, tell } from '../dom.js'
 import { bytes, exactTime } from '../format.js'
+import { live } from '../live.js'
 import { restoreVersion } from '../past.js'
 
 const POLICIES = [
@@ -40,7 +41,7 @@ export const siteOptions = {
     draw()
     const read = () => {
       const name = preferred.hidden ? null : site.value.trim()
-      if (name === '') throw new Error('Enter the preferred site.')
+      if (name === '') throw new FieldError(site, 'Enter the preferred site.')
       return { conflicts: policy.value, preferred_site: name }
     }
     return { element, source: () => source(read()) }
@@ -84,18 +85,24 @@ const rights = async (bucket, conflicts) => {
 
 const open = async (place, bucket, { signal }) => {
   // `trail` has the positions of the pages up to the one that is shown.
-  const draw = async (trail) => {
+  let trail = []
+  const turnTo = (positions) => {
+    trail = positions
+    return draw()
+  }
+  const draw = live(place, async () => {
     const after = trail.at(-1)
     const { conflicts, next } = await page(bucket, after, signal)
     const may = await rights(bucket, conflicts)
     const version = (which) => (conflict) => {
       const kept = conflict[which]
       const settle = async () => {
+        await confirmed(`Keep the ${which} version?`, 'If the bucket is unversioned, the other version is deleted at all sites.', 'Keep')
         try {
           await keep(bucket, conflict, kept, after)
           tell(`The ${which} version is kept.`)
         } finally {
-          await draw(trail)
+          await draw()
         }
       }
       const canKeep = conflict.open && (kept.delete_marker ? DELETE : COPY).every((action) => may.get(conflict.key).has(action))
@@ -107,11 +114,11 @@ const open = async (place, bucket, { signal }) => {
       ['Current version', version('current'), 'wrap'],
       ['State', (conflict) => h('span', { class: conflict.open ? 'badge warn' : 'badge' }, state(conflict))],
     ]
-    show(place, conflicts.length ? table('Conflicts', columns, conflicts) : h('div', { class: 'card' }, empty(`There are no ${after ? 'more ' : ''}conflicts.`)),
+    return [conflicts.length ? table('Conflicts', columns, conflicts) : h('div', { class: 'card' }, empty(`There are no ${after ? 'more ' : ''}conflicts.`)),
       h('div', { class: 'actions' },
-        after && button('Previous page', () => draw(trail.slice(0, -1))), next && button('Next page', () => draw([...trail, next]))))
-  }
-  await draw([])
+        after && button('Previous page', () => turnTo(trail.slice(0, -1))), next && button('Next page', () => turnTo([...trail, next])))]
+  }, { signal })
+  await draw()
 }
 
 export const conflicts = {

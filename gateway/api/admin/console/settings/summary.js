@@ -1,8 +1,10 @@
 // The state of the settings of a bucket, in one table.
 
 import { unless, xml } from '../api.js'
-import { h, show, table } from '../dom.js'
+import { h, table } from '../dom.js'
+import { accessBadge, anonymousAccess } from '../folders.js'
 import { bytes, plural } from '../format.js'
+import { live } from '../live.js'
 import { statements } from '../policy_text.js'
 import { all, parse } from '../xml.js'
 
@@ -15,7 +17,7 @@ const STATES = {
   versioning: (source) => value(source, 'Status') ?? 'Off',
   lock: (source) => value(source, 'ObjectLockEnabled') ?? 'Off',
   lifecycle: (source) => counted(elements(source, 'Rule'), 'rule'),
-  policy: (source, { isPublic }) => [counted(source ? statements(JSON.parse(source)) : [], 'statement'), ' ', isPublic && h('span', { class: 'badge warn' }, 'Public')],
+  policy: async (source, { bucket }) => [counted(source ? statements(JSON.parse(source)) : [], 'statement'), ' ', accessBadge(await anonymousAccess(bucket))],
   cors: (source) => counted(elements(source, 'CORSRule'), 'rule'),
   encryption: (source) => value(source, 'SSEAlgorithm')?.replace('AES256', 'SSE-S3').replace('aws:kms', 'SSE-KMS') ?? 'Server default',
   notifications: (source) => counted(elements(source, ':scope > *'), 'rule'),
@@ -34,6 +36,8 @@ const stateOf = async (section, bucket) => {
   try {
     return await STATES[section.name](await section.load?.(bucket, context), context)
   } catch (error) {
+    // If the server cannot be reached, the whole table is out of date.
+    if (error.status === 0) throw error
     return h('span', { class: 'bad' }, error.message)
   }
 }
@@ -41,9 +45,10 @@ const stateOf = async (section, bucket) => {
 // Puts a summary before the sections that the user may read. `address` returns the link to a section.
 export const withSummary = (sections, address) => {
   const known = sections.filter(({ name }) => STATES[name])
-  const open = async (place, bucket) => {
+  const content = async (bucket) => {
     const rows = await Promise.all(known.map(async (section) => ({ ...section, state: await stateOf(section, bucket) })))
-    show(place, table('Summary', [['Setting', ({ name, title }) => h('a', { href: address(name) }, title), 'name'], ['State', ({ state }) => state]], rows))
+    return table('Summary', [['Setting', ({ name, title }) => h('a', { href: address(name) }, title), 'name'], ['State', ({ state }) => state]], rows)
   }
+  const open = (place, bucket, { signal }) => live(place, () => content(bucket), { signal })()
   return known.length ? [{ name: 'summary', title: 'Summary', about: 'Select a setting to see its details.', open }, ...sections] : sections
 }
