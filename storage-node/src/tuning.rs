@@ -33,6 +33,13 @@ pub(crate) const TOMBSTONE_UNITS: u32 = 1_024;
 pub(crate) const FULL_DISK_SEGMENT_UNITS: u32 = 16;
 /// The minimum length of a segment in units.
 pub(crate) const SEGMENT_UNITS_MIN: u32 = 16;
+/// A segment is preallocated in steps of this fraction (one quarter) of what its disk holds.
+pub(crate) const GROWTH_PART: u64 = 4;
+/// On a disk that holds little, a step has room for this many further records like the one that needs it.
+pub(crate) const GROWTH_RECORDS: u32 = 8;
+/// The bounds of that room in units: 1 MiB and 8 MiB.
+pub(crate) const GROWTH_UNITS_MIN: u32 = 256;
+pub(crate) const GROWTH_UNITS_MAX: u32 = 2_048;
 /// Jobs in one commit group.
 pub(crate) const GROUP_JOBS: usize = 1_024;
 /// The bytes of long records at which a commit group is complete. Short records then wait for few long ones, and a hard

@@ -86,6 +86,7 @@ mod root_keys;
 mod rotten_metadata;
 mod shortage;
 mod sites;
+mod small_store;
 mod space;
 mod start;
 mod tls;

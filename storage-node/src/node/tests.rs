@@ -11,6 +11,7 @@ mod hangs;
 mod index_mirror;
 mod lost_files;
 mod older_files;
+mod preallocation;
 mod reads;
 mod real;
 mod recovery;

@@ -257,10 +257,15 @@ impl Ledger {
         })
     }
 
-    /// Returns the units to add to a short segment in which a client record of `needed` units then fits: up to `room`,
-    /// and up to a length of `whole`. The segment is not sealed before [`Ledger::end_extension`].
-    pub(crate) fn begin_extension(&mut self, needed: u32, room: u32, whole: u32) -> Option<Place> {
-        let class = Class::of(needed);
+    /// Returns the units to add to the short segment of `class`, in which a record of `needed` units then fits: up to
+    /// `room`, and up to a length of `whole`. The segment is not sealed before [`Ledger::end_extension`].
+    pub(crate) fn begin_extension(
+        &mut self,
+        class: Class,
+        needed: u32,
+        room: u32,
+        whole: u32,
+    ) -> Option<Place> {
         let number = *self.active.get(&class)?;
         let segment = self.segments.get_mut(&number)?;
         let added = room.min(whole.saturating_sub(segment.units));

@@ -13,7 +13,10 @@ use super::index::SegmentRow;
 use super::ledger::{Class, Ledger, Phase, Place, Purpose, Segment};
 use super::{Volume, is_full};
 use crate::format::{Salt, SegmentHeader};
-use crate::tuning::{FULL_DISK_SEGMENT_UNITS, TOMBSTONE_RESERVE, TOMBSTONE_UNITS, UNIT_U64};
+use crate::tuning::{
+    FULL_DISK_SEGMENT_UNITS, GROWTH_PART, GROWTH_RECORDS, GROWTH_UNITS_MAX, GROWTH_UNITS_MIN,
+    TOMBSTONE_RESERVE, TOMBSTONE_UNITS, UNIT_U64,
+};
 
 impl Volume {
     /// The longest record that a client can store, in units.
@@ -53,8 +56,13 @@ impl Volume {
     /// one stays in use.
     pub(super) fn roll(&self, purpose: Purpose) {
         let _lock = lock(&self.creation);
-        if let Err(error) = self.grow(purpose) {
-            tracing::debug!(disk = %self.id(), %error, "no new segment could be created");
+        let number = self.ledger().next_segment;
+        // A short segment is extended until it is whole.
+        while self.ledger().next_segment == number {
+            if let Err(error) = self.grow(purpose) {
+                tracing::debug!(disk = %self.id(), %error, "no new segment could be created");
+                return;
+            }
         }
     }
 
@@ -65,22 +73,33 @@ impl Volume {
         let room = self.space().map_or(0, |space| self.for_new_segments(space));
         let _turn = self.is_contended(room).then(|| lock(&device.growth));
         let units = self.settings.segment_units();
-        let needed = match purpose {
-            Purpose::Client(needed) => return self.grow_for_client(needed, units),
-            Purpose::Tombstone => return self.grow_for_tombstones(units),
-            Purpose::Compaction(needed) if needed < units => {
-                return self.grow_for_compaction(needed, units);
+        match purpose {
+            Purpose::Client(needed) => self.grow_for_client(needed, units),
+            Purpose::Tombstone => self.grow_for_tombstones(units),
+            Purpose::Compaction(needed) | Purpose::Repair(needed) if needed >= units => {
+                Err(ShardError::Refused("the record is longer than a segment"))
             }
-            Purpose::Compaction(needed) => needed,
+            Purpose::Compaction(needed) => self.grow_for_compaction(needed, units),
             Purpose::Repair(needed) => {
-                self.check_spare(self.settings.segment_len)?;
-                needed
+                let step = self.growth_step(needed);
+                self.check_spare(u64::from(step) * UNIT_U64)?;
+                let extended = self.extend(Class::Maintenance, needed, step);
+                extended.unwrap_or_else(|| self.make(Class::Maintenance, step))
             }
-        };
-        if needed >= units {
-            return Err(ShardError::Refused("the record is longer than a segment"));
         }
-        self.make(Class::Maintenance, units)
+    }
+
+    /// The units to preallocate for a record of `needed` units and those that follow. The step grows with what the disk
+    /// holds, so a small store stays small, and a large store gets each segment in one piece, with long extents.
+    fn growth_step(&self, needed: u32) -> u32 {
+        let ledger = self.ledger();
+        let held = ledger.allocated().saturating_sub(ledger.unfilled()) / UNIT_U64;
+        let for_disk = u32::try_from(held / GROWTH_PART).unwrap_or(u32::MAX);
+        let for_records = needed
+            .saturating_mul(GROWTH_RECORDS)
+            .clamp(GROWTH_UNITS_MIN, GROWTH_UNITS_MAX);
+        let step = for_disk.max(for_records).saturating_add(needed);
+        step.min(self.settings.segment_units())
     }
 
     /// Creates a segment for clients. They leave headroom for deletes, compaction and repair, so the last
@@ -94,18 +113,25 @@ impl Volume {
         if self.is_contended(room) {
             room = self.share_of(room, needed);
         }
-        let most = u32::try_from(room / UNIT_U64).map_or(units, |room| room.min(units));
-        let extension = self.ledger().begin_extension(needed, most, units);
-        if let Some(place) = extension {
-            let extended = self.extend_file(place);
-            let added = if extended.is_ok() { place.units } else { 0 };
-            self.ledger().end_extension(place.segment, added);
-            return extended.map_err(|error| self.write_failed("extending a segment", &error));
+        let step = self.growth_step(needed);
+        let most = u32::try_from(room / UNIT_U64).map_or(step, |room| room.min(step));
+        if let Some(extended) = self.extend(Class::of(needed), needed, most) {
+            return extended;
         }
         if needed + TOMBSTONE_RESERVE >= most {
             return Err(ShardError::Full);
         }
         self.make(Class::of(needed), most)
+    }
+
+    /// Adds up to `most` units to the segment of `class`. Returns `None` if a record of `needed` units needs a new segment.
+    fn extend(&self, class: Class, needed: u32, most: u32) -> Option<Result<(), ShardError>> {
+        let whole = self.settings.segment_units();
+        let place = self.ledger().begin_extension(class, needed, most, whole)?;
+        let extended = self.extend_file(place);
+        let added = if extended.is_ok() { place.units } else { 0 };
+        self.ledger().end_extension(place.segment, added);
+        Some(extended.map_err(|error| self.write_failed("extending a segment", &error)))
     }
 
     /// Adds `place` to the end of its file. The commit of the first record in it makes the new length durable.
@@ -144,7 +170,14 @@ impl Volume {
             / UNIT_U64;
         let most = u32::try_from(room).map_or(units, |room| room.min(units));
         if most > needed && most >= FULL_DISK_SEGMENT_UNITS {
-            match self.make(Class::Maintenance, most) {
+            let step = self.growth_step(needed);
+            let grown = if step < most {
+                let extended = self.extend(Class::Maintenance, needed, step);
+                extended.unwrap_or_else(|| self.make(Class::Maintenance, step))
+            } else {
+                self.make(Class::Maintenance, most)
+            };
+            match grown {
                 Err(ShardError::Full) => {}
                 made => return made,
             }

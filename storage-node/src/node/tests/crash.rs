@@ -138,14 +138,19 @@ fn inventory(rig: &Rig) -> Vec<cairn_rpc::ShardFound> {
 
 /// Runs the workload on a new disk until the power fails at `operation`. Returns false if the
 /// workload ended first.
-fn run(seed: u64, operation: u64, rounds: u64) -> bool {
+fn run(seed: u64, operation: u64, rounds: u64, segment_len: u64) -> bool {
     let sim = SimDisk::new(seed);
     sim.set_capacity(64 << 20);
     sim.crash_at(operation);
     let store = MemoryStore::new();
     let mut rng = SeededRng::new(seed);
     let mut world = World::new();
-    let rig = match Rig::open(sim.clone(), store.clone()) {
+    let rig = match Rig::open_long(
+        sim.clone(),
+        store.clone(),
+        Box::new(store.clone()),
+        segment_len,
+    ) {
         Ok(rig) => {
             let worked = work(&rig, &mut world, &mut rng, rounds);
             if sim.operations() < operation {
@@ -200,10 +205,21 @@ fn a_crash_at_every_operation_loses_and_resurrects_nothing() {
     let seeds = std::env::var("CAIRN_SEEDS").map_or(usual, |text| text.parse().unwrap());
     for seed in 0..seeds {
         let mut operation = 1;
-        while run(seed, operation, 8) {
+        while run(seed, operation, 8, SEGMENT) {
             operation += 1;
         }
         assert!(operation > 60, "the workload is too short: {operation}");
         println!("seed {seed}: {operation} operations");
     }
+}
+
+/// Segments of this length are preallocated in several steps.
+#[test]
+#[ignore = "full check: slow"]
+fn a_crash_while_segments_grow_loses_and_resurrects_nothing() {
+    let mut operation = 1;
+    while run(1, operation, 8, 16 * SEGMENT) {
+        operation += 1;
+    }
+    assert!(operation > 60, "the workload is too short: {operation}");
 }
