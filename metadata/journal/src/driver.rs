@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use super::index::Index;
 use super::log::JournalUsage;
+use super::settings::SEAL_AFTER_IN_SERIES;
 use super::writer::{Pending, Writer, Written};
 use super::{Driver, JournalError, JournalSettings, LogPosition};
 
@@ -227,17 +228,23 @@ impl Shared {
     }
 
     fn run(&self) {
+        let mut seal_after = self.settings.seal_after;
         loop {
             {
                 let mut back = lock(&self.back);
                 while self.step(&mut back) {}
             }
-            match self.wait() {
+            match self.wait(seal_after) {
                 Next::Work => {}
                 Next::Quiet => {
                     let mut back = lock(&self.back);
                     self.seal(&mut back);
                     while self.tidy(&mut back) && !self.is_wanted() {}
+                    drop(back);
+                    seal_after = self.settings.seal_after;
+                    if self.is_wanted_within(SEAL_AFTER_IN_SERIES) {
+                        seal_after = seal_after.max(SEAL_AFTER_IN_SERIES);
+                    }
                 }
                 Next::Stop => return,
             }
@@ -249,7 +256,18 @@ impl Shared {
         front.closing || !front.queue.is_empty()
     }
 
-    fn wait(&self) -> Next {
+    /// Sleeps until there is work, but no longer than `limit`. Returns whether there is work.
+    fn is_wanted_within(&self, limit: Duration) -> bool {
+        let mut front = lock(&self.front);
+        front.asleep = true;
+        let is_idle = |front: &mut Front| !front.closing && front.queue.is_empty();
+        let (mut front, timeout) =
+            ignore_poison(self.wake.wait_timeout_while(front, limit, is_idle));
+        front.asleep = false;
+        !timeout.timed_out()
+    }
+
+    fn wait(&self, seal_after: Duration) -> Next {
         // The back must not be locked while the front is.
         let sealed = lock(&self.back).sealed;
         let mut front = lock(&self.front);
@@ -263,7 +281,7 @@ impl Shared {
             let limit = if sealed || front.failed.is_some() {
                 Duration::from_secs(3_600)
             } else {
-                self.settings.seal_after
+                seal_after
             };
             front.asleep = true;
             let (guard, timeout) = ignore_poison(self.wake.wait_timeout(front, limit));

@@ -15,6 +15,9 @@ pub(super) const GROUP_LEN: usize = limits::MIB as usize;
 pub(super) const CACHE_LEN: usize = 16 * limits::MIB as usize;
 /// Idle time after which the last group is sealed.
 pub(super) const SEAL_AFTER: Duration = Duration::from_millis(1);
+/// The same while changes keep arriving within this time. The next group then does the work of the seal, and a client that
+/// sends one upload after the other does not pay for a second sync each.
+pub(super) const SEAL_AFTER_IN_SERIES: Duration = Duration::from_millis(5);
 /// Bytes that are read at a time for old entries.
 pub(super) const READ_AHEAD: usize = 256 * limits::KIB as usize;
 /// Bytes that are written or read at a time when a file is zeroed or scanned.

@@ -57,16 +57,26 @@ fn changes_become_durable_in_order_and_in_groups() {
 
 #[test]
 fn an_idle_journal_seals_itself() {
+    seals_itself_after(1);
+}
+
+#[test]
+fn the_end_of_a_series_of_changes_is_sealed() {
+    seals_itself_after(2);
+}
+
+fn seals_itself_after(changes: u64) {
     let disk = SimDisk::new(2);
     let journal = open_with(&disk, threaded()).unwrap();
-    submit(&journal, &Change::Append(vec![entry(1, 0, 50)]))
-        .unwrap()
-        .recv()
-        .unwrap()
-        .unwrap();
+    for index in 0..changes {
+        let done = submit(&journal, &Change::Append(vec![entry(1, index, 50)]));
+        done.unwrap().recv().unwrap().unwrap();
+        std::thread::sleep(Duration::from_millis(2));
+    }
     let sealed = |disk: &SimDisk| {
         let copy = disk.after_kill();
-        copy.flip("journal/segment-000001", 4_096 + 100, 0).unwrap();
+        copy.flip("journal/segment-000001", changes * 4_096 + 100, 0)
+            .unwrap();
         open_with(&copy, settings()).is_err()
     };
     // Five minutes, which only a hang needs.
