@@ -3,8 +3,12 @@
 mod administrators;
 mod buckets;
 mod compression;
+mod current_state;
+mod files;
+mod forms;
 mod persons;
 mod policies;
+mod proxy;
 mod renames;
 mod search;
 mod sites;

@@ -30,6 +30,13 @@ const QUIET: [&str; 7] = [
     "--hide-scrollbars",
 ];
 
+/// The code of the Tab key for [`Browser::press_keys`].
+pub const TAB: char = '\u{e004}';
+/// The code of the Escape key.
+pub const ESCAPE: char = '\u{e00c}';
+/// The codes of the arrow keys: down, up, right and left.
+pub const ARROWS: [char; 4] = ['\u{e015}', '\u{e013}', '\u{e014}', '\u{e012}'];
+
 /// A browser with a new profile. It ends when the value is dropped.
 #[derive(Debug)]
 pub struct Browser {
@@ -90,7 +97,8 @@ impl Browser {
         }
         let folder = json!({ "download.default_directory": self.downloads() });
         let options = json!({ "binary": BROWSER, "args": arguments, "prefs": folder });
-        let wanted = json!({ "browserName": "chrome", "goog:chromeOptions": options });
+        // The servers of the tests have self-signed certificates.
+        let wanted = json!({ "browserName": "chrome", "acceptInsecureCerts": true, "goog:chromeOptions": options });
         let asked = json!({ "capabilities": { "alwaysMatch": wanted } });
         let begun = self.call("POST", "/session", &asked);
         let id = begun.get("sessionId").and_then(Value::as_str);
@@ -229,6 +237,14 @@ impl Browser {
         let label = format!("//label[normalize-space()='{label}']");
         let text = json!({ "text": text });
         self.act_on(&format!("//*[@id={label}/@for]"), "value", &text);
+    }
+
+    /// Presses keys one after the other, wherever the focus is.
+    pub fn press_keys(&self, keys: &[char]) {
+        let stroke = |key| ["keyDown", "keyUp"].map(|kind| json!({ "type": kind, "value": key }));
+        let strokes: Vec<Value> = keys.iter().flat_map(stroke).collect();
+        let keyboard = json!({ "type": "key", "id": "keyboard", "actions": strokes });
+        self.command("POST", "/actions", &json!({ "actions": [keyboard] }));
     }
 
     /// Returns a picture of the window, as PNG in base64.
