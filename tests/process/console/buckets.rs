@@ -193,6 +193,8 @@ fn check_protection(browser: &Browser, console: &str, client: &Client) {
     assert!(held.contains("<Status>ON</Status>"), "{held}");
     check_accessible(browser);
     browser.find("//span[@class='badge'][.='Private']");
+    // The panel has kept its scroll position.
+    browser.run("document.querySelector('aside').scrollTo(0, 0)", &json!([]));
     browser.press("Delete");
     browser.click("//dialog//input[@type='checkbox']");
     find_count(browser, "1 version will be deleted permanently");
