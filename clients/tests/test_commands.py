@@ -118,7 +118,7 @@ def test_reading_and_writing_are_enough_for_deltas(command, proxy, s3, iam, buck
     assert read(tmp_path)["old"] == b"new" + old and stored(key) == b"piped" + old
 
 
-def test_an_earlier_version_is_the_base_of_its_download(command, proxy, s3, iam, bucket, url):
+def test_an_earlier_version_is_the_base_of_its_download(command, proxy, s3, iam, bucket, url, tmp_path):
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     version = s3.put_object(Bucket=bucket, Key="a", Body=(old := noise(bucket, MIB)))["VersionId"]
     time.sleep(0.05)
@@ -128,6 +128,8 @@ def test_an_earlier_version_is_the_base_of_its_download(command, proxy, s3, iam,
     caller = user(iam, bucket, "s3:*")
     for option in [f"--version-id={version}", f"--as-of={then}"]:
         assert command("cp", f"{url}a", "-", option, **caller).stdout == old
+        write(tmp_path, {"a": b"other"})
+        command("cp", f"{url}a", "a", option, **caller)
         assert proxy.requests[-1].startswith("GET /cas/chunks/")
 
 

@@ -1,6 +1,6 @@
 //! The connection to a store: directly, through a tunnel, or through a proxy that forwards requests.
 
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read as _};
 use std::time::Duration;
 
 use aws_credential_types::Credentials as SigningKeys;
@@ -142,14 +142,17 @@ impl StoreConnection {
                 String::from_utf8_lossy(value.as_bytes()).into_owned(),
             )
         });
+        // A buffer that grows would copy the body, and take twice the memory.
+        let announced = body.content_length().unwrap_or(0);
+        let mut bytes = Vec::with_capacity(announced.min(CHUNK_LEN_MAX) as usize);
+        let mut reader = body.with_config().limit(CHUNK_LEN_MAX + 1).reader();
+        reader
+            .read_to_end(&mut bytes)
+            .map_err(|error| fault(error.into()))?;
         Ok(StoreAnswer {
             status: head.status.as_u16(),
             headers: headers.collect(),
-            body: body
-                .with_config()
-                .limit(CHUNK_LEN_MAX + 1)
-                .read_to_vec()
-                .map_err(fault)?,
+            body: bytes,
         })
     }
 

@@ -1,5 +1,8 @@
 //! Downloads one object.
 
+mod streaming;
+
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
 use std::io::{self, Write};
@@ -9,14 +12,14 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_cutting::Chunks;
+use cairn_model::limits::MIB;
 
 use crate::comparison::ContentComparison;
 use crate::delta::ChunkRebuilder;
 use crate::equal_files::EqualFile;
 use crate::files::{self, OpenFile, about, found};
-use crate::head::{ObjectHead, PartChecks};
+use crate::head::ObjectHead;
 use crate::listing::{ChunkList, ChunkObstacle, ObjectPiece};
-use crate::plain::PART_LEN;
 use crate::store::sha256;
 use crate::upload::SMALL_LEN_MAX;
 use crate::workers::{self, WORKERS};
@@ -24,6 +27,8 @@ use crate::{HeaderList, ObjectName, Result, TransferError, TransferRun};
 
 /// After this many attempts, a chunk is read through S3.
 const CHUNK_ATTEMPTS: u32 = 5;
+/// The workers hold chunks of this total length, unless a single chunk is longer.
+const HELD_LEN_MAX: u64 = 48 * MIB;
 
 struct Download<'a> {
     run: &'a TransferRun<'a>,
@@ -99,15 +104,7 @@ pub(crate) fn stream(
         pretend(run, name, download.head.size);
         return Ok(());
     }
-    if download.chunks.pieces.is_empty() {
-        download.in_ranges(&mut output, name)?;
-    }
-    for pieces in download.chunks.pieces.chunks(WORKERS) {
-        let read = |piece| download.bytes_of(piece, download.fetch(piece).as_deref());
-        for bytes in workers::map(pieces.iter(), read)? {
-            output.write_all(&bytes).map_err(about(name))?;
-        }
-    }
+    download.in_ranges(|_, bytes| output.write_all(bytes).map_err(about(name)))?;
     output.flush().map_err(about(name))
 }
 
@@ -190,9 +187,12 @@ impl<'a> Download<'a> {
             {
                 self.run.progress.explain(self.object, obstacle.text());
             }
-            self.in_ranges(&file, target).inspect_err(discard)?;
-        } else {
+            self.in_ranges(|at, bytes| files::write_behind(&file, at, bytes).map_err(&failed))
+                .inspect_err(discard)?;
+        } else if is_resumed || old.is_some_and(|old| old.size() > 0) || !self.suits_streaming() {
             self.in_chunks(&file, is_resumed, old, target)?;
+        } else {
+            self.stream_or_mend(&file, target)?;
         }
         permit(0).map_err(&failed)?;
         self.take_over(&file, target, old);
@@ -280,12 +280,13 @@ impl<'a> Download<'a> {
             });
             pieces.iter().try_for_each(|piece| {
                 let bytes = self.bytes_of(piece, chunk.as_deref())?;
-                partial
-                    .write_all_at(&bytes, piece.offset)
-                    .map_err(about(target))
+                files::write_behind(partial, piece.offset, &bytes).map_err(about(target))
             })
         };
-        workers::map(groups.into_iter(), fill).map(drop)
+        let lengths = self.chunks.pieces.iter().map(|piece| piece.length);
+        let threads = HELD_LEN_MAX / lengths.fold(1, u64::max);
+        let threads = (threads as usize).clamp(1, WORKERS);
+        workers::map_on(threads, groups.into_iter(), fill).map(drop)
     }
 
     /// Returns the header that allows the use of the chunk of a piece.
@@ -316,13 +317,13 @@ impl<'a> Download<'a> {
     }
 
     /// Takes the bytes of a piece from its chunk, or else reads them through S3.
-    fn bytes_of(&self, piece: &ObjectPiece, chunk: Option<&[u8]>) -> Result<Vec<u8>> {
+    fn bytes_of<'b>(&self, piece: &ObjectPiece, chunk: Option<&'b [u8]>) -> Result<Cow<'b, [u8]>> {
         let start = piece.chunk_offset.unwrap_or(0) as usize;
         if let Some(bytes) =
             chunk.and_then(|chunk| chunk.get(start..)?.get(..piece.length as usize))
         {
             self.run.progress.add(piece.length, 0);
-            return Ok(bytes.to_vec());
+            return Ok(Cow::Borrowed(bytes));
         }
         let bytes = self
             .run
@@ -335,40 +336,6 @@ impl<'a> Download<'a> {
             return Err(TransferError::new("BadDigest", why));
         }
         self.run.progress.add(piece.length, piece.length);
-        Ok(bytes)
-    }
-
-    fn in_ranges(&self, mut output: impl Write, name: &Path) -> Result<()> {
-        let size = self.head.size;
-        let read = |offset: u64| {
-            let length = PART_LEN.min(size - offset);
-            let bytes = self.run.range(self.object, &self.head, offset, length)?;
-            self.run.progress.add(length, length);
-            Ok(bytes)
-        };
-        let parts = self.run.checked_parts(self.object, &self.head)?;
-        let parts = if parts.is_empty() {
-            std::slice::from_ref(&self.head)
-        } else {
-            &parts[..]
-        };
-        if parts
-            .iter()
-            .any(|part| part.size > 0 && part.checksum().is_none())
-        {
-            self.run.progress.explain(
-                self.object,
-                "its bytes are not checked, because the store shows no checksum",
-            );
-        }
-        let mut checks = PartChecks::new(parts);
-        for first in (0..size).step_by(WORKERS * PART_LEN as usize) {
-            for bytes in workers::map((first..size).step_by(PART_LEN as usize).take(WORKERS), read)?
-            {
-                checks.update(&bytes)?;
-                output.write_all(&bytes).map_err(about(name))?;
-            }
-        }
-        Ok(())
+        Ok(Cow::Owned(bytes))
     }
 }

@@ -2,10 +2,12 @@
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek as _};
+use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use cairn_digest::Sha256;
+use rustix::fs::{Advice, fadvise};
 
 use crate::listing::ObjectPiece;
 use crate::store::sha256;
@@ -22,6 +24,19 @@ pub(crate) fn about(path: &Path) -> impl Fn(io::Error) -> TransferError {
 pub(crate) fn read(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; length as usize];
     file.read_exact_at(&mut bytes, offset).map(|()| bytes)
+}
+
+/// Writes bytes, and lets the disk begin with them, so that the final flush has little left to do.
+pub(crate) fn write_behind(file: &File, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    file.write_all_at(bytes, offset)?;
+    // Linux starts the writeback for this advice, and keeps the dirty pages. The flush reports any error.
+    let _ = fadvise(
+        file,
+        offset,
+        NonZeroU64::new(bytes.len() as u64),
+        Advice::DontNeed,
+    );
+    Ok(())
 }
 
 pub(crate) fn name(path: &Path) -> Result<&str> {

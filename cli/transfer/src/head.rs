@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use cairn_objects::Timestamp;
-use cairn_objects::digest::{Algorithm, Checksum, Digests, Expect};
+use cairn_objects::digest::{Algorithm, Checksum, Digests, EtagKind, Expect};
 
 use crate::attributes::{self, CUSTOMER_ALGORITHM, ENCRYPTION, FILE_TIME};
 use crate::{HeaderList, Result, StoreAnswer, TransferError};
@@ -51,16 +51,24 @@ impl ObjectHead {
         self.has_customer_key() || self.headers.contains_key(ENCRYPTION)
     }
 
-    /// Begins a check against the checksum of the whole content. One that is composed of those of parts is of no use.
-    pub(crate) fn checksum(&self) -> Option<ChecksumCheck> {
+    /// Returns the checksum of the whole content. One that is composed of those of parts is of no use.
+    fn whole_checksum(&self) -> Option<Checksum> {
         let stored = |algorithm: Algorithm| {
             Checksum::from_base64(algorithm, self.headers.get(algorithm.header())?)
         };
-        let expected = Algorithm::ALL.into_iter().find_map(stored)?;
-        Some(ChecksumCheck {
-            digests: Box::new(Digests::new(Expect::nothing(expected.algorithm()))),
-            expected,
-        })
+        Algorithm::ALL.into_iter().find_map(stored)
+    }
+
+    /// Begins a check against the checksum of the whole content.
+    pub(crate) fn checksum(&self) -> Option<ChecksumCheck> {
+        self.whole_checksum().map(ChecksumCheck::new)
+    }
+
+    pub(crate) fn as_part(&self) -> CheckedPart {
+        CheckedPart {
+            size: self.size,
+            checksum: self.whole_checksum(),
+        }
     }
 
     /// Returns the number of parts of whose checksums that of the object is composed, or 0.
@@ -96,6 +104,15 @@ pub(crate) struct ChecksumCheck {
 }
 
 impl ChecksumCheck {
+    fn new(expected: Checksum) -> Self {
+        let digests = Digests::new(Expect::nothing(expected.algorithm()));
+        Self {
+            // The usual kind of ETag would add an MD5, which is slower than a download.
+            digests: Box::new(digests.with_etag(EtagKind::Crc64Nvme)),
+            expected,
+        }
+    }
+
     /// Whether a match shows that two files are equal. All files of one length that end with their own CRC-32 have the
     /// same CRC-32.
     pub(crate) fn is_conclusive(&self) -> bool {
@@ -118,16 +135,28 @@ impl ChecksumCheck {
     }
 }
 
+/// The bytes of an object that one checksum covers.
+pub(crate) struct CheckedPart {
+    pub(crate) size: u64,
+    pub(crate) checksum: Option<Checksum>,
+}
+
+impl CheckedPart {
+    pub(crate) fn is_checked(&self) -> bool {
+        self.size == 0 || self.checksum.is_some()
+    }
+}
+
 /// Compares the bytes of a download with the checksums of its parts, one after the other.
 pub(crate) struct PartChecks<'a> {
-    later: std::slice::Iter<'a, ObjectHead>,
+    later: std::slice::Iter<'a, CheckedPart>,
     check: Option<ChecksumCheck>,
     /// The bytes that the current part still lacks.
     left: u64,
 }
 
 impl<'a> PartChecks<'a> {
-    pub(crate) fn new(parts: &'a [ObjectHead]) -> Self {
+    pub(crate) fn new(parts: &'a [CheckedPart]) -> Self {
         Self {
             later: parts.iter(),
             check: None,
@@ -141,7 +170,7 @@ impl<'a> PartChecks<'a> {
             if self.left == 0 {
                 let surplus = || TransferError::new("the answer", "it is longer than the object");
                 let part = self.later.next().ok_or_else(surplus)?;
-                self.check = part.checksum();
+                self.check = part.checksum.clone().map(ChecksumCheck::new);
                 self.left = part.size;
             }
             let (own, rest) = bytes.split_at(self.left.min(bytes.len() as u64) as usize);

@@ -1,10 +1,11 @@
 //! Lists buckets, objects, and the chunks of an object.
 
 use cairn_model::limits::CHUNK_LEN_MAX;
+use cairn_objects::digest::{Algorithm, Checksum};
 use cairn_s3::client::{self, ListedObject, ListingKind, ParsedListing, writes};
 use serde::Deserialize;
 
-use crate::head::doubts_data;
+use crate::head::{CheckedPart, doubts_data};
 use crate::store::NO_HEADERS;
 use crate::{
     HeaderList, NameFilter, ObjectName, RemoteStore, Result, StoreAnswer, TransferError, escaped,
@@ -49,6 +50,16 @@ impl ObjectPiece {
     pub(crate) fn is_hidden(&self) -> bool {
         self.sha256.bytes().all(|digit| digit == b'0')
     }
+
+    /// The hash of a chunk cannot verify a range of the chunk.
+    pub(crate) fn as_part(&self) -> CheckedPart {
+        let hash = hex::decode(&self.sha256).ok();
+        let hash = hash.filter(|_| self.chunk_offset.is_none());
+        CheckedPart {
+            size: self.length,
+            checksum: hash.and_then(|hash| Checksum::new(Algorithm::Sha256, &hash)),
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -56,6 +67,7 @@ struct ChunkPage {
     accepts_chunks: bool,
     etag: String,
     size: u64,
+    crc64nvme: Option<String>,
     chunks: Vec<ObjectPiece>,
     encrypted: bool,
     next: Option<u64>,
@@ -92,6 +104,8 @@ pub(crate) struct ChunkList {
     pub(crate) obstacle: Option<ChunkObstacle>,
     /// The pieces that cover the object. There are none if they are not known.
     pub(crate) pieces: Vec<ObjectPiece>,
+    /// The checksum of all bytes. A multipart upload with another algorithm has none.
+    pub(crate) crc64nvme: Option<Checksum>,
 }
 
 pub(crate) fn listing_path(
@@ -216,7 +230,7 @@ impl RemoteStore<'_> {
     pub(crate) fn chunks(&self, object: &ObjectName, etag: Option<&str>) -> Result<ChunkList> {
         let without_pieces = |obstacle| ChunkList {
             obstacle,
-            pieces: Vec::new(),
+            ..ChunkList::default()
         };
         let mut pieces = Vec::new();
         let mut end = 0;
@@ -255,7 +269,12 @@ impl RemoteStore<'_> {
             }
             pieces.extend(page.chunks);
             if page.next.is_none() {
-                return Ok(ChunkList { obstacle, pieces });
+                let parse = |text: String| Checksum::from_base64(Algorithm::Crc64Nvme, &text);
+                return Ok(ChunkList {
+                    obstacle,
+                    pieces,
+                    crc64nvme: page.crc64nvme.and_then(parse),
+                });
             }
             end = page_end;
         }

@@ -117,6 +117,17 @@ impl TransferRun<'_> {
         offset: u64,
         length: u64,
     ) -> Result<Vec<u8>> {
+        self.range_at(&self.store.path_to_read(object), head, offset, length)
+    }
+
+    /// Like [`Self::range`], with a path that can name a version.
+    pub(crate) fn range_at(
+        &self,
+        path: &str,
+        head: &ObjectHead,
+        offset: u64,
+        length: u64,
+    ) -> Result<Vec<u8>> {
         let last = (offset + length).saturating_sub(1);
         let mut headers = HeaderList::from([
             ("range".into(), format!("bytes={offset}-{last}")),
@@ -125,9 +136,7 @@ impl TransferRun<'_> {
         if head.has_customer_key() {
             headers.extend(self.wanted.key_headers());
         }
-        let answer = self
-            .store
-            .send("GET", &self.store.path_to_read(object), &headers, &[])?;
+        let answer = self.store.send("GET", path, &headers, &[])?;
         if answer.status == 412 {
             return Err(TransferError::new(
                 "PreconditionFailed",

@@ -434,6 +434,18 @@ impl<'a> RemoteStore<'a> {
         headers: &HeaderList,
         body: &[u8],
     ) -> Result<StoreAnswer> {
+        self.send_hashed(attempts_max, method, path, headers, (body, &sha256(body)))
+    }
+
+    /// Like [`Self::send_at_most`], for a body whose SHA-256 is known.
+    pub(crate) fn send_hashed(
+        &self,
+        attempts_max: u32,
+        method: &str,
+        path: &str,
+        headers: &HeaderList,
+        (body, sha256): (&[u8], &str),
+    ) -> Result<StoreAnswer> {
         let mut headers = headers.clone();
         if let Some(time) = &self.options.as_of
             && !path.starts_with("/cas/chunks/")
@@ -448,7 +460,7 @@ impl<'a> RemoteStore<'a> {
             path: path.trim_end_matches(['?', '&']),
             headers: &headers,
             body,
-            sha256: &sha256(body),
+            sha256,
         };
         let mut first_failure = None;
         let mut attempts = 0;

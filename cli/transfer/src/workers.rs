@@ -1,6 +1,7 @@
 //! Runs steps on several threads.
 
 use std::sync::Mutex;
+use std::sync::mpsc::sync_channel;
 
 use cairn_world::{ignore_poison, lock};
 
@@ -17,6 +18,39 @@ pub(crate) fn map<T: Send, R: Send>(
     step: impl Fn(T) -> Result<R> + Sync,
 ) -> Result<Vec<R>> {
     map_on(WORKERS, items, step)
+}
+
+/// Runs the steps with the numbers below `count`, and passes their results to `take` in that order. Each worker waits until its
+/// result is taken, which bounds the memory.
+pub(crate) fn in_order<R: Send>(
+    count: u64,
+    step: impl Fn(u64) -> Result<R> + Sync,
+    mut take: impl FnMut(R) -> Result<()>,
+) -> Result<()> {
+    if count == 1 {
+        return take(step(0)?);
+    }
+    std::thread::scope(|scope| {
+        let start = |first: u64| {
+            let (sender, receiver) = sync_channel(0);
+            let results = (first..count).step_by(WORKERS).map(&step);
+            scope.spawn(move || {
+                for result in results {
+                    let has_failed = result.is_err();
+                    if sender.send(result).is_err() || has_failed {
+                        break;
+                    }
+                }
+            });
+            receiver
+        };
+        let receivers: Vec<_> = (0..count).take(WORKERS).map(start).collect();
+        // The worker whose turn comes after the last step has ended, and has closed its channel.
+        let turns = receivers.iter().cycle();
+        turns
+            .map_while(|receiver| receiver.recv().ok())
+            .try_for_each(|result| take(result?))
+    })
 }
 
 /// Like [`map`], with another number of threads.

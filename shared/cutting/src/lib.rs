@@ -17,6 +17,10 @@ pub const PART_CHUNKS: usize = 1_000;
 const WINDOW: usize = 32;
 /// A chunk ends where the hash is below this.
 const BORDER: u32 = 1 << 13;
+/// The length of a read. Its bytes are still in the processor's cache when they are searched.
+const READ_LEN: usize = 128 << 10;
+/// Most chunks fit into a buffer of this length.
+const BUFFER_LEN: usize = 1 << 20;
 
 fn mix(byte: u8) -> u32 {
     let mut value = (u32::from(byte) + 1).wrapping_mul(0x9E37_79B9);
@@ -46,38 +50,72 @@ impl<R: Read> Chunks<R> {
     }
 }
 
-/// Returns the length of the first chunk of the next [`CHUNK_LEN_MAX`] bytes, or of the rest of a content.
-fn first_length(table: &[u32; 256], ahead: &[u8]) -> usize {
-    let (mut hash, skipped) = (0_u32, CHUNK_LEN_MIN - WINDOW);
-    for (end, byte) in (skipped + 1..).zip(ahead.get(skipped..).unwrap_or_default()) {
+/// Rolls the hash over some bytes, and returns the number of those up to the first border.
+fn find_border(table: &[u32; 256], hash: &mut u32, bytes: &[u8]) -> Option<usize> {
+    let mut is_border = |byte: &u8| {
         let value = table.get(usize::from(*byte));
-        hash = (hash << 1).wrapping_add(value.copied().unwrap_or_default());
-        if hash < BORDER && end >= CHUNK_LEN_MIN {
-            return end;
+        *hash = (*hash << 1).wrapping_add(value.copied().unwrap_or_default());
+        *hash < BORDER
+    };
+    // The compiler unrolls the search in a group of a fixed length.
+    let (groups, rest) = bytes.as_chunks::<16>();
+    for (start, group) in (0..bytes.len()).step_by(16).zip(groups) {
+        if let Some(index) = group.iter().position(&mut is_border) {
+            return Some(start + index + 1);
         }
     }
-    ahead.len()
+    let index = rest.iter().position(is_border)?;
+    Some(bytes.len() - rest.len() + index + 1)
+}
+
+impl<R: Read> Chunks<R> {
+    /// Appends the next bytes of the content to `ahead`, and returns their number.
+    fn read_more(&mut self) -> io::Result<usize> {
+        let known = self.ahead.len();
+        self.ahead.resize(CHUNK_LEN_MAX.min(known + READ_LEN), 0);
+        let read = loop {
+            match self.content.read(self.ahead.split_at_mut(known).1) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                read => break read,
+            }
+        };
+        self.ahead.truncate(known + read.as_ref().unwrap_or(&0));
+        read
+    }
+
+    /// Reads up to the end of the next chunk, and returns its length.
+    fn next_length(&mut self) -> io::Result<usize> {
+        let (mut hash, mut searched) = (0, CHUNK_LEN_MIN - WINDOW);
+        loop {
+            let bytes = self.ahead.get(searched..).unwrap_or_default();
+            if let Some(length) = find_border(&self.table, &mut hash, bytes) {
+                searched += length;
+                if searched >= CHUNK_LEN_MIN {
+                    return Ok(searched);
+                }
+            } else {
+                searched += bytes.len();
+                if searched == CHUNK_LEN_MAX || self.read_more()? == 0 {
+                    return Ok(self.ahead.len());
+                }
+            }
+        }
+    }
 }
 
 impl<R: Read> Iterator for Chunks<R> {
     type Item = io::Result<Vec<u8>>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let wanted = (CHUNK_LEN_MAX - self.ahead.len()) as u64;
-        if let Err(error) = self
-            .content
-            .by_ref()
-            .take(wanted)
-            .read_to_end(&mut self.ahead)
-        {
-            return Some(Err(error));
-        }
-        let chunk = self
-            .ahead
-            .get(..first_length(&self.table, &self.ahead))?
-            .to_vec();
-        self.ahead.drain(..chunk.len());
-        (!chunk.is_empty()).then_some(Ok(chunk))
+        let length = match self.next_length() {
+            Ok(0) => return None,
+            Ok(length) => length,
+            Err(error) => return Some(Err(error)),
+        };
+        // The chunk keeps the buffer, so only the few bytes behind its border are copied.
+        let mut rest = Vec::with_capacity(BUFFER_LEN);
+        rest.extend(self.ahead.drain(length..));
+        Some(Ok(std::mem::replace(&mut self.ahead, rest)))
     }
 }
 
@@ -89,6 +127,15 @@ mod tests {
     use super::*;
 
     const VECTORS: &str = include_str!("../../../docs/internals/formats/cutting-vectors.json");
+
+    /// Returns a few bytes at a time, as a pipe does.
+    struct ShortReads<'a>(&'a [u8]);
+
+    impl Read for ShortReads<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            self.0.by_ref().take(4_099).read(buffer)
+        }
+    }
 
     fn content(pieces: &Value) -> Vec<u8> {
         let mut content = Vec::new();
@@ -114,6 +161,11 @@ mod tests {
             let lengths: Value = chunks.iter().map(Vec::len).collect();
             assert_eq!(lengths, vector["lengths"], "{}", vector["name"]);
             assert!(chunks.concat() == content);
+            assert!(
+                Chunks::of(ShortReads(&content))
+                    .map(Result::unwrap)
+                    .eq(chunks)
+            );
         }
     }
 

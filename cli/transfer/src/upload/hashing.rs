@@ -18,8 +18,10 @@ use crate::files::{OpenFile, about};
 use crate::listing::ChunkObstacle;
 use crate::{Result, TransferError, comparison};
 
-/// The number of blocks, each of at most one MiB, that wait for the hash.
-const WAITING_BLOCKS_MAX: usize = 16;
+/// The length of the longest block that waits for the hash.
+const BLOCK_LEN_MAX: u64 = MIB / 8;
+/// The number of blocks that wait for the hash.
+const WAITING_BLOCKS_MAX: usize = 64;
 
 /// Passes on a copy of everything that is read.
 struct CopiedContent<R> {
@@ -29,7 +31,7 @@ struct CopiedContent<R> {
 
 impl<R: Read> Read for CopiedContent<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.content.by_ref().take(MIB).read(buffer)?;
+        let length = self.content.by_ref().take(BLOCK_LEN_MAX).read(buffer)?;
         let copy = buffer.split_at(length).0.to_vec();
         self.copies.send(copy).map_err(io::Error::other)?;
         Ok(length)

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 
 use cairn_cutting::{CHUNK_LEN_MAX, Chunks, PART_CHUNKS};
-use cairn_model::limits::CAS_OBJECT_CHUNKS_MAX;
+use cairn_model::limits::{CAS_OBJECT_CHUNKS_MAX, MIB};
 use cairn_s3::Query;
 use cairn_world::lock;
 use serde_json::json;
@@ -19,12 +19,35 @@ use crate::files::{self, about};
 use crate::listing::ObjectPiece;
 use crate::plain::{MultipartUpload, PART_LEN};
 use crate::store::{NO_HEADERS, sha256};
-use crate::{HeaderList, Result, TransferError, workers};
+use crate::workers::{self, WORKERS};
+use crate::{HeaderList, Result, TransferError};
 
 /// The parts of a stream get twice as long after this many, so that 10,000 of them hold 484 GiB.
 const PARTS_OF_ONE_LENGTH: u64 = 2_000;
 /// A commit first names the chunks that the user cannot reach, and then those that the store lacks.
 const REPAIRS_MAX: usize = 2;
+
+/// How many chunks are under way.
+#[derive(Clone, Copy)]
+struct UploadPace {
+    /// One question for missing chunks covers at least this many bytes.
+    batch_len: u64,
+    /// The number of batches that travel at the same time.
+    batches: usize,
+}
+
+impl UploadPace {
+    /// For long blocks, and for deltas, where the search for a patch learns from the chunks before it.
+    const SINGLY: Self = Self {
+        batch_len: 1,
+        batches: WORKERS,
+    };
+    /// For new content. The store needs fewer queries, and commits more chunks together.
+    const IN_BATCHES: Self = Self {
+        batch_len: 6 * MIB,
+        batches: 3,
+    };
+}
 
 #[derive(Clone, Copy)]
 pub(super) enum UploadRoute {
@@ -63,6 +86,32 @@ pub(super) fn piece_of(bytes: &[u8]) -> ObjectPiece {
     }
 }
 
+/// Consecutive chunks with their offsets.
+type ChunkBatch = Vec<(u64, Vec<u8>)>;
+
+/// Collects chunks until they have at least this length together.
+fn batches(
+    chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
+    length_min: u64,
+) -> impl Iterator<Item = io::Result<ChunkBatch>> {
+    let (mut chunks, mut end) = (chunks.fuse(), 0);
+    std::iter::from_fn(move || {
+        let (start, mut batch) = (end, Vec::new());
+        while end - start < length_min
+            && let Some(bytes) = chunks.next()
+        {
+            let bytes = match bytes {
+                Ok(bytes) => bytes,
+                Err(error) => return Some(Err(error)),
+            };
+            let offset = end;
+            end += bytes.len() as u64;
+            batch.push((offset, bytes));
+        }
+        (!batch.is_empty()).then_some(Ok(batch))
+    })
+}
+
 impl<'a> ObjectUpload<'a> {
     fn unread(&self, error: io::Error) -> TransferError {
         about(
@@ -91,7 +140,11 @@ impl<'a> ObjectUpload<'a> {
             UploadRoute::Parts(length) => self.send_parts(content, length)?,
             UploadRoute::Chunks => self.send_chunks(content)?,
             UploadRoute::Blocks(length) => SentContent {
-                pieces: self.send_missing(files::blocks(content, |_| length), &self.patcher())?,
+                pieces: self.send_missing(
+                    files::blocks(content, |_| length),
+                    &self.patcher(),
+                    UploadPace::SINGLY,
+                )?,
                 pending: Pending::Chunks { in_each_part: 1 },
             },
         };
@@ -114,12 +167,13 @@ impl<'a> ObjectUpload<'a> {
             files::blocks(content, length_of).enumerate(),
             |(index, bytes)| {
                 let bytes = bytes.map_err(|error| self.unread(error))?;
+                let (piece, path) = (piece_of(&bytes), upload.part(index));
+                let body = (bytes.as_slice(), piece.sha256.as_str());
                 let answer = self
                     .run
                     .store
-                    .send("PUT", &upload.part(index), &headers, &bytes)?
+                    .send_hashed(u32::MAX, "PUT", &path, &headers, body)?
                     .success()?;
-                let piece = piece_of(&bytes);
                 self.run.progress.add(piece.length, piece.length);
                 Ok((piece, answer.etag()?))
             },
@@ -133,7 +187,11 @@ impl<'a> ObjectUpload<'a> {
 
     fn send_chunks(&self, content: impl Read + Send) -> Result<SentContent<'a>> {
         let patcher = self.patcher();
-        let pieces = self.send_missing(Chunks::of(content), &patcher)?;
+        let pace = match self.reused().1 {
+            [] => UploadPace::IN_BATCHES,
+            _ => UploadPace::SINGLY,
+        };
+        let pieces = self.send_missing(Chunks::of(content), &patcher, pace)?;
         let is_block = |piece: &ObjectPiece| piece.length > CHUNK_LEN_MAX as u64;
         if !patcher.has_saved() && self.base.is_none() && self.chunks.pieces.iter().any(is_block) {
             self.run.progress.explain(
@@ -161,6 +219,7 @@ impl<'a> ObjectUpload<'a> {
         &self,
         chunks: impl Iterator<Item = io::Result<Vec<u8>>> + Send,
         patcher: &ChunkPatcher<'_>,
+        pace: UploadPace,
     ) -> Result<Vec<ObjectPiece>> {
         self.has_leases.store(true, Ordering::Relaxed);
         let mut known = BTreeSet::new();
@@ -169,45 +228,69 @@ impl<'a> ObjectUpload<'a> {
             known.extend(self.old_offsets.keys().cloned());
         }
         let known = Mutex::new(known);
-        let mut end = 0;
-        let placed = chunks.map(move |bytes| {
-            let offset = end;
-            end += bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
-            (offset, bytes)
-        });
-        workers::map(placed, |(offset, bytes)| {
-            let bytes = bytes.map_err(|error| self.unread(error))?;
+        let sent = workers::map_on(pace.batches, batches(chunks, pace.batch_len), |batch| {
+            self.send_batch(&batch.map_err(|error| self.unread(error))?, &known, patcher)
+        })?;
+        Ok(sent.into_iter().flatten().collect())
+    }
+
+    /// Asks once for the chunks of a batch that are not `known`, and uploads the missing chunks.
+    fn send_batch(
+        &self,
+        batch: &ChunkBatch,
+        known: &Mutex<BTreeSet<String>>,
+        patcher: &ChunkPatcher<'_>,
+    ) -> Result<Vec<ObjectPiece>> {
+        let (mut pieces, mut new) = (Vec::new(), Vec::new());
+        for (offset, bytes) in batch {
             let piece = ObjectPiece {
-                offset,
-                ..piece_of(&bytes)
+                offset: *offset,
+                ..piece_of(bytes)
             };
             if let Some(old_offset) = self.old_offsets.get(&piece.sha256) {
-                patcher.note_unchanged(offset, *old_offset);
+                patcher.note_unchanged(*offset, *old_offset);
             }
-            let is_new = lock(&known).insert(piece.sha256.clone());
-            if is_new {
-                let headers = self.chunk_headers(std::slice::from_ref(&piece));
-                let question = json!({ "chunks": [piece.sha256] }).to_string();
-                let answer =
-                    self.run
-                        .store
-                        .send("POST", "/cas/missing", &headers, question.as_bytes())?;
-                if answer.success()?.json("/missing/0").is_some() && !patcher.store(&piece, &bytes)
-                {
-                    self.put_chunk(&piece, &bytes)?;
-                }
+            if lock(known).insert(piece.sha256.clone()) {
+                new.push(piece.clone());
             }
-            self.run.progress.add(piece.length, 0);
-            self.counted.fetch_add(piece.length, Ordering::Relaxed);
-            Ok(piece)
-        })
+            pieces.push(piece);
+        }
+        let mut missing = self.ask_for_missing(&new)?;
+        let chunks = pieces.iter().zip(batch);
+        let chunks: Vec<_> = chunks
+            .filter(|(piece, _)| missing.remove(&piece.sha256))
+            .collect();
+        workers::map(chunks.into_iter(), |(piece, (_, bytes))| {
+            if patcher.store(piece, bytes) {
+                return Ok(());
+            }
+            self.put_chunk(piece, bytes)
+        })?;
+        let length = pieces.iter().map(|piece| piece.length).sum();
+        self.run.progress.add(length, 0);
+        self.counted.fetch_add(length, Ordering::Relaxed);
+        Ok(pieces)
+    }
+
+    /// Returns the hashes of the pieces that the account lacks, and leases the other pieces.
+    fn ask_for_missing(&self, pieces: &[ObjectPiece]) -> Result<BTreeSet<String>> {
+        if pieces.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let hashes: Vec<_> = pieces.iter().map(|piece| &piece.sha256).collect();
+        let question = json!({ "chunks": hashes }).to_string();
+        let (store, headers) = (self.run.store, self.chunk_headers(pieces));
+        let answer = store.send("POST", "/cas/missing", &headers, question.as_bytes())?;
+        let missing = answer.success()?.json("/missing").unwrap_or_default();
+        Ok(serde_json::from_value(missing).unwrap_or_default())
     }
 
     pub(super) fn put_chunk(&self, piece: &ObjectPiece, bytes: &[u8]) -> Result<()> {
         let path = format!("/cas/chunks/{}", piece.sha256);
-        self.run
-            .store
-            .send("PUT", &path, &self.chunk_headers(&[]), bytes)?
+        let (store, headers) = (self.run.store, self.chunk_headers(&[]));
+        let body = (bytes, piece.sha256.as_str());
+        store
+            .send_hashed(u32::MAX, "PUT", &path, &headers, body)?
             .success()?;
         self.run.progress.add(0, piece.length);
         Ok(())
