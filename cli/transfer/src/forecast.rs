@@ -152,6 +152,7 @@ impl<'a> Forecast<'a> {
             bucket: Some(object.bucket.clone()),
             key: Some(object.key.clone()).filter(|key| !key.is_empty()),
             resource: None,
+            kms_key: None,
         };
         let permissions = self.store.ask(routes::Permissions, &question);
         if permissions.is_none() {

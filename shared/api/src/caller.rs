@@ -73,6 +73,10 @@ pub struct PermissionQuestion {
     pub key: Option<String>,
     /// The ARN of a resource outside of S3, such as a user.
     pub resource: Option<String>,
+    /// A KMS key for the default encryption of the bucket. If the key is unusable, the request fails as an upload would.
+    /// This needs `s3:PutEncryptionConfiguration`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kms_key: Option<String>,
 }
 
 /// The permissions of the caller.
@@ -87,4 +91,7 @@ pub struct Permissions {
     /// What the quotas still allow, if the caller may upload to the key and the bucket or its account has a quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upload_room: Option<UploadRoom>,
+    /// The folders that the caller's own policies let it read, if `s3:ListBucket` on the whole bucket is denied.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub folders: Vec<String>,
 }

@@ -48,6 +48,20 @@ async fn permissions_follow_the_policy_of_the_bucket() {
 }
 
 #[tokio::test]
+async fn a_kms_key_is_checked_only_for_those_who_may_set_it() {
+    let site = Site::new(1, 0).with_bucket().await;
+    for (name, key, status) in [
+        ("alice", "aws/s3", 200),
+        ("alice", "unknown", 400),
+        ("bob", "unknown", 403),
+    ] {
+        let question = json!({ "actions": [], "bucket": "bucket", "kms_key": key }).to_string();
+        let asked = site.call_as(name, Method::POST, "/v1/permissions", &[], question);
+        assert_eq!(asked.await.status, status, "{name} {key}");
+    }
+}
+
+#[tokio::test]
 async fn other_resources_are_those_of_the_own_account() {
     let site = Site::new(1, 0);
     let buckets = json!({ "actions": ["s3:ListAllMyBuckets"] });

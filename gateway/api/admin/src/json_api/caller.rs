@@ -125,6 +125,31 @@ impl Place {
         Ok(headers)
     }
 
+    /// Returns the folders of the bucket that the caller's own policies name, and in which it may read.
+    async fn folders(&self, service: &Service, origin: &Origin) -> Vec<String> {
+        let mut folders = Vec::new();
+        let Self::Bucket(access, None) = self else {
+            return folders;
+        };
+        for example in service
+            .identities
+            .example_keys(origin, &access.bucket().name)
+        {
+            // An example has `_` in place of each wildcard.
+            let (Some(folder), Ok(key)) = (
+                example.strip_suffix("/_"),
+                ObjectKey::parse(example.clone()),
+            ) else {
+                continue;
+            };
+            let read = service.check_named(access, "s3:GetObject", Some(&key));
+            if read.await.is_ok() {
+                folders.push(format!("{folder}/"));
+            }
+        }
+        folders
+    }
+
     /// Returns what the quotas still allow. A caller who may only upload does not learn which objects exist.
     async fn upload_room(
         &self,
@@ -234,12 +259,23 @@ pub(super) async fn permissions(call: Call<routes::Permissions>) -> ApiResult<Pe
     }
     let service = &call.service;
     let place = Place::of(&question, service, &call.origin).await?;
+    if let Some(key) = &question.kms_key {
+        let action = "s3:PutEncryptionConfiguration";
+        if !matches!(place, Place::Bucket(..))
+            || !place.allows(service, &call.origin, action).await?
+        {
+            return Err(S3Error::new(Code::AccessDenied).into());
+        }
+        service.check_kms_key(key).await?;
+    }
     let mut permissions = Permissions::default();
     for action in question.actions {
         if place.allows(service, &call.origin, &action).await? {
             permissions.allowed.push(action);
         } else if action == "s3:PutObject" {
             permissions.upload_headers = place.upload_headers(service).await?;
+        } else if action == "s3:ListBucket" {
+            permissions.folders = place.folders(service, &call.origin).await;
         }
     }
     let mut allowed = permissions.allowed.iter();

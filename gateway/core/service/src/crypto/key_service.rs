@@ -2,11 +2,25 @@
 
 use cairn_data::key_service::KeyService;
 use cairn_model::kms_key::is_in_vault;
+use cairn_objects::encryption::{EncryptionContext, kms_key_id};
 use cairn_objects::{Code, S3Error};
 
 use crate::Service;
 
 impl Service {
+    /// Checks that a KMS key, which is named as in a request, can encrypt new objects.
+    ///
+    /// # Errors
+    /// `InvalidArgument`, and the errors of [`KeyService::generate_data_key`].
+    pub async fn check_kms_key(&self, name: &str) -> Result<(), S3Error> {
+        if let Some(key) = kms_key_id(name)? {
+            let context = EncryptionContext::default();
+            let service = self.key_service(&key)?;
+            service.generate_data_key(&key, &context).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the service that keeps a KMS key.
     ///
     /// # Errors
