@@ -36,13 +36,13 @@ const VERSIONED: &str =
 const LOCKED: &str = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>";
 
 /// A webhook and a replication target in one, which counts its connections.
-struct OtherServer {
-    url: String,
+pub(crate) struct OtherServer {
+    pub(crate) url: String,
     connections: Arc<AtomicUsize>,
 }
 
 impl OtherServer {
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let url = format!("http://{}", listener.local_addr().expect("it is bound"));
         let connections = Arc::new(AtomicUsize::new(0));

@@ -55,6 +55,7 @@ fn the_operator_sees_the_other_site_and_keeps_the_older_version_of_a_conflict() 
     browser.find(&format!("//tr[td[1]='{KEY}'][td[4]='open']"));
     check_accessible(&browser);
     browser.press("Keep the older version");
+    browser.press("Keep");
     browser.find("//tr[td[4]='superseded'][not(.//button)]");
     assert_eq!(text(pair.here(), &format!("photos/{KEY}")), "east");
 }

@@ -71,7 +71,7 @@ fn check_recognised_policies(browser: &Browser) {
         const stored = await json('POST', '/v1/iam/GetUserPolicy', {UserName: 'gallery', PolicyName: form.NAME})
         const Action = ['s3:GetObject', 's3:GetObjectVersion', 's3:GetBucketLocation', 's3:GetBucketVersioning', 's3:ListBucket', 's3:ListBucketVersions']
         const old = {Version: '2012-10-17', Statement: [{Sid: 'Read', Effect: 'Allow', Action, Resource: ['arn:aws:s3:::a', 'arn:aws:s3:::a/*']}]}
-        const saved = form.policyOf(form.rightsForm(form.rightsOf(old), []).read())
+        const saved = form.policyOf(await form.rightsForm(form.rightsOf(old), []).read())
         return [form.rightsOf(JSON.parse(stored.PolicyDocument)).buckets, saved === JSON.stringify(old)]
     })";
     assert_eq!(
@@ -106,7 +106,7 @@ fn one_form_creates_a_user_who_reads_a_bucket_and_manages_own_keys() {
     browser.click("//nav//a[normalize-space()='Users']");
     browser.press("Create a user");
     browser.write("Name", "anna");
-    let choose = "document.querySelector('dialog [aria-label=Bucket]').value = 'photos'";
+    let choose = "document.querySelector('dialog .right input').value = 'photos'";
     browser.run(choose, &json!([]));
     check_accessible(&browser);
     browser.click("//dialog//button[normalize-space()='Create']");
