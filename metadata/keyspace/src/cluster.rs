@@ -116,6 +116,9 @@ pub struct ClusterRow {
     /// The key from which on the uploads from before feature level 23 are still to be counted, or nothing.
     #[prost(bytes = "bytes", tag = "260")]
     pub uncounted_uploads_from: Bytes,
+    /// The key from which on versions from before feature level 28 can still name their deleted annotations, or nothing.
+    #[prost(bytes = "bytes", tag = "280")]
+    pub annotation_names_from: Bytes,
 }
 
 /// The layout of rows that this build reads and writes.

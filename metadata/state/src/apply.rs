@@ -38,6 +38,7 @@ use crate::sites::{self, hooks};
 
 mod accounts;
 mod adoptions;
+mod annotation_names;
 pub(crate) mod annotations;
 pub(crate) mod audit_events;
 pub(crate) mod bucket_snapshots;

@@ -181,7 +181,7 @@ pub(super) fn delete(
     take_out(txn, &subject.bucket, &mut all, row)?;
     txn.delete(&key);
     let stamp = changes::stamp(txn, context);
-    stamps::note_deleted_annotation(&mut subject.found.row, &key.name, stamp);
+    stamps::note_deleted_annotation(context, &mut subject.found.row, &key.name, stamp);
     let record = ChangeRecord {
         event: ChangeEvent::AnnotationDeleted.into(),
         annotation: key.name,

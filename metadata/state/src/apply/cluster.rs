@@ -207,6 +207,7 @@ pub(super) fn raise_level(
         }
         if !row.has_level(LEVEL_OF_SAFE_DEFAULTS) && level >= LEVEL_OF_SAFE_DEFAULTS {
             super::history_gaps::begin_seeding(txn, context)?;
+            row.annotation_names_from = super::annotation_names::version_after(txn, &[])?;
         }
         let learns_classes = !row.has_level(LEVEL_OF_ISOLATION) && level >= LEVEL_OF_ISOLATION;
         row.level = level;

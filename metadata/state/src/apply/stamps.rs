@@ -55,8 +55,15 @@ pub(super) fn note(row: &mut ObjectRow, parts: &[Part], stamp: Option<RowVersion
 }
 
 /// Notes that a version has lost an annotation. Only the last deletions are listed by name.
-pub(super) fn note_deleted_annotation(row: &mut ObjectRow, name: &str, stamp: Option<RowVersion>) {
-    if stamp.is_none() {
+///
+/// Nothing reads this list, so only the entries of earlier levels still write it.
+pub(super) fn note_deleted_annotation(
+    context: &Context,
+    row: &mut ObjectRow,
+    name: &str,
+    stamp: Option<RowVersion>,
+) {
+    if stamp.is_none() || context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
         return;
     }
     let stamps: &mut Stamps = row.stamps.get_or_insert_default();

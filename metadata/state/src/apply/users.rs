@@ -1,6 +1,6 @@
 //! Adds, changes and removes accounts and their access keys.
 
-use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
+use cairn_model::format_version::{LEVEL_OF_SAFE_DEFAULTS, LEVEL_OF_SEALED_SECRETS};
 use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::{
     ChangeEvent, ChangeRecord, Origin, PutUser, Refusal, RemoveUser, Reply, User,
@@ -242,6 +242,9 @@ pub(super) fn remove(
     if is_root {
         account.access_key.clear();
         account.stamp = stamps::stored(stamp);
+        if context.has_level(LEVEL_OF_SAFE_DEFAULTS) {
+            account = without_contact(account);
+        }
     }
     if is_root || stamp.is_some() {
         txn.put(&account_key, &account);
@@ -256,4 +259,30 @@ pub(super) fn remove(
     };
     log(txn, context, (stamp, event, user.id), origin)?;
     Ok(Reply::default())
+}
+
+/// A closed account needs no display name or email address, because reopening the account sets both.
+fn without_contact(account: AccountRow) -> AccountRow {
+    AccountRow {
+        display_name: String::new(),
+        email: String::new(),
+        ..account
+    }
+}
+
+/// Erases the display name and the email address of an account that an earlier release has closed. Other sites receive this
+/// change like any other, so that a later reopening wins everywhere.
+pub(super) fn erase_contact(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    key: &AccountKey,
+    mut account: AccountRow,
+) -> Result<(), Stop> {
+    hooks::around_account(txn, context, &key.0, |txn| {
+        let stamp = changes::stamp(txn, context);
+        account.stamp = stamps::stored(stamp);
+        txn.put(key, &without_contact(account));
+        let change = (stamp, ChangeEvent::AccountClosed, key.0.clone());
+        log(txn, context, change, None)
+    })
 }

@@ -427,9 +427,11 @@ fn promote(
 ) -> Result<(), Stop> {
     let end = prefix_end(&VersionKey::versions_of(bucket, key));
     let next = txn.scan_range::<VersionKey>((from, end), 1)?.pop();
-    let Some((place, row)) = next.filter(|(_, row)| !row.delete_marker) else {
+    let Some((place, mut row)) = next.filter(|(_, row)| !row.delete_marker) else {
         return Ok(());
     };
+    // The row may move behind the position of the search for these names.
+    super::annotation_names::erase(txn, &mut row)?;
     txn.delete(&place);
     if !row.versioned {
         txn.delete(&null_key(bucket, key));

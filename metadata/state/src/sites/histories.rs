@@ -32,12 +32,24 @@ pub(crate) fn before(
     if !context.merges_safely() {
         return Ok(Vec::new());
     }
-    let read = |key| {
-        let row = SharedAccountRow::read(txn, &key)?;
-        let row = row.as_ref().map(parted).transpose()?.unwrap_or_default();
-        Ok(RowBefore { key, row })
-    };
-    changed_by(txn, command)?.into_iter().map(read).collect()
+    let keys = changed_by(txn, command)?.into_iter();
+    keys.map(|key| row_before(txn, key)).collect()
+}
+
+/// Reads the row of an account that is about to change, for [`note_changes`].
+pub(crate) fn account_before(
+    txn: &Transaction<'_>,
+    context: &Context,
+    id: &str,
+) -> Result<Option<RowBefore>, Stop> {
+    let read = || row_before(txn, HistoryKey::Account(id.to_owned()));
+    context.merges_safely().then(read).transpose()
+}
+
+fn row_before(txn: &Transaction<'_>, key: HistoryKey) -> Result<RowBefore, Stop> {
+    let row = SharedAccountRow::read(txn, &key)?;
+    let row = row.as_ref().map(parted).transpose()?.unwrap_or_default();
+    Ok(RowBefore { key, row })
 }
 
 fn changed_by(txn: &Transaction<'_>, command: &Command) -> Result<Vec<HistoryKey>, Stop> {

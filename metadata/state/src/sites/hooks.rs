@@ -176,6 +176,18 @@ pub(crate) fn around_command(
     Ok(reply)
 }
 
+/// Like [`around_command`], for a change that the store itself makes to the row of an account.
+pub(crate) fn around_account(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    id: &str,
+    change: impl FnOnce(&mut Transaction<'_>) -> Result<(), Stop>,
+) -> Result<(), Stop> {
+    let before = histories::account_before(txn, context, id)?;
+    change(txn)?;
+    histories::note_changes(txn, context, Vec::from_iter(before))
+}
+
 /// Called before a record enters the change log. Does nothing without sites.
 pub(crate) use super::serving::complete_record;
 

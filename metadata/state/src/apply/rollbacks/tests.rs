@@ -5,13 +5,13 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    CheckPosition, DiskCounter, GetDiskCounters, LeavingDisk, LiftFreeze, MarkDisk, RecordChecks,
-    RecordedCheck,
+    CheckPosition, DiskCounter, GetDiskCounters, LeavingDisk, LiftFreeze, ListObjects, MarkDisk,
+    RecordChecks, RecordedCheck, Versioning,
 };
 
 use super::*;
 use crate::keyspace::chunk::ChunkKey;
-use crate::testing::State;
+use crate::testing::{State, put_inline};
 
 fn disk(name: u8) -> Bytes {
     vec![name; 16].into()
@@ -177,4 +177,33 @@ fn an_abandoned_history_does_not_overtake_the_generation_of_a_disk() {
         ..MarkDisk::default()
     }));
     assert_eq!(lift(&mut state), Refusal::None);
+}
+
+#[test]
+fn the_past_is_incomplete_from_the_last_known_change_until_the_rollback_was_detected() {
+    let mut state = State::with_versioning(Versioning::Enabled);
+    state.now_ms += 1_000;
+    state.done(put_inline("a", b"x"));
+    let known_ms = state.now_ms;
+    state.now_ms += 60_000;
+    state.done(ahead(&state, 1, 1));
+    state.now_ms += 1_000;
+    state.begin();
+    let resumed_ms = state.now_ms;
+    state.now_ms += 1_000;
+    state.done(put_inline("b", b"x"));
+    let is_incomplete = |time_ms| {
+        let listing = ListObjects {
+            bucket: 1,
+            limit: 10,
+            as_of_ms: Some(time_ms),
+            ..ListObjects::default()
+        };
+        match state.answer(Asked::ListObjects(listing)) {
+            Kind::List(answer) => answer.incomplete.is_some(),
+            other => panic!("{other:?}"),
+        }
+    };
+    let times = [known_ms, known_ms + 1, resumed_ms - 1, resumed_ms + 1];
+    assert_eq!(times.map(is_incomplete), [false, true, true, false]);
 }

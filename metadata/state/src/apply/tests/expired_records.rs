@@ -62,7 +62,7 @@ fn delete_bucket(state: &mut State, name: &str) {
 }
 
 /// Lets days pass, and does the work of the leader.
-fn expire_after(state: &mut State, days: u64) {
+pub(super) fn expire_after(state: &mut State, days: u64) {
     state.now_ms += days * 86_400_000;
     state.done(Command::AcceptClock(AcceptClock::default()));
     let mut after: Option<Bytes> = None;
@@ -156,4 +156,25 @@ fn only_earlier_levels_keep_the_names_of_deleted_buckets() {
     assert_eq!(state.rows_of::<DeletionKey>().len(), 1);
     expire_after(&mut state, 0);
     assert!(state.rows_of::<DeletionKey>().is_empty() && jobs(&state).is_empty());
+}
+
+#[test]
+fn an_omission_goes_after_its_bucket() {
+    let mut state = State::with_bucket().raised();
+    let keys = ["1", "2"].map(|id| ReaderKey(format!("imports/omissions/{id}")));
+    write(
+        &mut state,
+        &keys[0].0,
+        r#"{"state":"accepted","bucket":"photos"}"#,
+    );
+    write(
+        &mut state,
+        &keys[1].0,
+        r#"{"state":"accepted","bucket":null}"#,
+    );
+    expire_after(&mut state, 40);
+    must_refuse(&mut state, keys[0].encode());
+    delete_bucket(&mut state, "photos");
+    expire_after(&mut state, 0);
+    assert_eq!(keys.map(|key| state.row(&key).is_some()), [false, true]);
 }

@@ -1,17 +1,23 @@
 //! The stamps of changed attributes, settings, records and access keys.
 
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::limits;
 use cairn_wire::metadata::{
     AccountRecord, BucketSetting, ChangeAccount, ChangeEvent, DeleteAnnotation, DeleteBucket,
-    DeleteBucketSetting, ObjectLock, PutAnnotation, PutBucketSetting, PutObjectAcl, PutObjectLock,
-    PutObjectTags, PutQuota, Quota, Retention, RetentionMode, Tag, Versioning,
+    DeleteBucketSetting, ExpireTokens, ObjectLock, PutAnnotation, PutBucketSetting, PutObjectAcl,
+    PutObjectLock, PutObjectTags, PutQuota, Quota, Retention, RetentionMode, Tag, Versioning,
 };
 
+use super::expired_records::expire_after;
 use super::*;
 use crate::keyspace::bucket::BucketSettingKey;
+use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::deletion::{self, DeletionKey};
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::user::{AccountKey, RecordKey, UserKey};
+use crate::keyspace::version::VersionKey;
+use crate::query::expired_records::has_annotation_names;
+use crate::testing::versions::delete_version;
 
 fn row(state: &State) -> ObjectRow {
     let key = b"a".to_vec();
@@ -90,31 +96,85 @@ fn a_change_of_a_lock_says_what_protects_the_version() {
     assert_eq!(change.lock, Some(expected));
 }
 
+/// Gives a version an annotation, and deletes the annotation.
+fn add_and_delete_annotation(state: &mut State, key: &str, version: &Bytes, name: String) {
+    state.done(Command::PutAnnotation(PutAnnotation {
+        bucket: 1,
+        key: key.to_owned().into(),
+        version: version.clone(),
+        name: name.clone(),
+        content: Some(Content {
+            place: Some(Place::Inline(Bytes::from_static(b"text"))),
+            ..Content::default()
+        }),
+        ..PutAnnotation::default()
+    }));
+    state.done(Command::DeleteAnnotation(DeleteAnnotation {
+        bucket: 1,
+        key: key.to_owned().into(),
+        version: version.clone(),
+        name,
+        origin: None,
+    }));
+}
+
+/// The number of versions that name a deleted annotation.
+fn versions_with_names(state: &State) -> usize {
+    let newest = state.rows_of::<ObjectKey>().into_iter().map(|(_, row)| row);
+    let older = state
+        .rows_of::<VersionKey>()
+        .into_iter()
+        .map(|(_, row)| row);
+    newest.chain(older).filter(has_annotation_names).count()
+}
+
 #[test]
-fn deleted_annotations_are_listed_up_to_a_limit() {
-    let mut state = State::with_versioning(Versioning::Enabled);
+fn the_names_of_deleted_annotations_are_erased_after_the_upgrade() {
+    let mut state = State::with_versioning_at(LEVEL_OF_SAFE_DEFAULTS - 1, Versioning::Enabled);
+    let mut version = Bytes::new();
+    // More than one step of the search changes.
+    for key in (0..120).flat_map(|number| [number; 2]) {
+        let key = format!("{key:03}");
+        version = state.done(put_inline(&key, b"x")).version;
+        add_and_delete_annotation(&mut state, &key, &version, "secret".to_owned());
+    }
+    expire_after(&mut state, 0);
+    assert_eq!(versions_with_names(&state), 240);
+
+    let mut state = state.raised();
+    for _ in 0..2 {
+        let rows = query::expired_tokens(&state, None).unwrap();
+        state.done(Command::ExpireTokens(ExpireTokens { rows }));
+    }
+    assert_eq!(
+        versions_with_names(&state),
+        120,
+        "the older versions are left"
+    );
+    // An older version becomes the newest version, which the search has passed.
+    state.done(delete_version("119", &version, false));
+    expire_after(&mut state, 0);
+    assert_eq!(versions_with_names(&state), 0);
+    assert!(
+        state
+            .row(&ClusterKey)
+            .unwrap()
+            .annotation_names_from
+            .is_empty()
+    );
+
+    let version = state.done(put_inline("a", b"x")).version;
+    add_and_delete_annotation(&mut state, "a", &version, "secret".to_owned());
+    assert_eq!(versions_with_names(&state), 0);
+}
+
+#[test]
+fn earlier_levels_list_deleted_annotations_up_to_a_limit() {
+    let mut state = State::with_versioning_at(LEVEL_OF_SAFE_DEFAULTS - 1, Versioning::Enabled);
     let version = state.done(put_inline("a", b"x")).version;
     let mut deleted = Vec::new();
     for number in 0..=limits::DELETED_ANNOTATIONS_MAX {
-        let name = format!("note {number}");
-        state.done(Command::PutAnnotation(PutAnnotation {
-            bucket: 1,
-            key: "a".into(),
-            version: version.clone(),
-            name: name.clone(),
-            content: Some(Content {
-                place: Some(Place::Inline(Bytes::from_static(b"text"))),
-                ..Content::default()
-            }),
-            ..PutAnnotation::default()
-        }));
-        state.done(Command::DeleteAnnotation(DeleteAnnotation {
-            bucket: 1,
-            key: "a".into(),
-            version: version.clone(),
-            name,
-            origin: None,
-        }));
+        add_and_delete_annotation(&mut state, "a", &version, format!("note {number}"));
         deleted.push(last(&state));
     }
     let stamps = row(&state).stamps.unwrap();

@@ -349,6 +349,7 @@ fn cluster_row(former: ClusterRow, fresh: ClusterRow) -> ClusterRow {
         former_numbers: former.former_numbers,
         site_rows_from: former.site_rows_from,
         uncounted_uploads_from: former.uncounted_uploads_from,
+        annotation_names_from: former.annotation_names_from,
         coding_changes: former.coding_changes,
         classes: former.classes.into_iter().map(class).collect(),
         repair,

@@ -15,7 +15,7 @@ const FIRST_GENERATION: u32 = 1;
 const ALWAYS: [(&str, &str); 4] = [
     (
         "accounts",
-        "A removed account keeps its ID, display name and email address, and a deleted KMS key keeps its ID. A version keeps the names of its last deleted annotations. Policies and rate limits name deleted buckets, users and access keys until you change them.",
+        "A removed account keeps its ID, so that it can be reopened, and a deleted KMS key keeps its ID. In the first hours after an upgrade from 0.5, a version can still name its deleted annotations. Policies and rate limits name deleted buckets, users and access keys until you change them.",
     ),
     (
         "removed-disks",
@@ -105,7 +105,7 @@ pub(super) async fn find(
         (
             "omissions",
             has_omissions,
-            "The omissions of imports name objects and users. `cairn admin omission list` shows them, and removes those of deleted buckets.",
+            "The omissions of imports name objects and users. They end with their bucket, and `cairn admin omission list` shows them.",
         ),
         (
             "sites",

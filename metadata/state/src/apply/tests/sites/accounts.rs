@@ -1,8 +1,10 @@
 //! Accounts, access keys and KMS keys at several sites.
 
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_wire::metadata::change_encryption_key::Change as KeyChange;
 use cairn_wire::metadata::{
     AccountRecord, ChangeAccount, ChangeEncryptionKey, EncryptionKey, KeyState, KeyVersion,
+    RemoveUser,
 };
 
 use super::*;
@@ -238,4 +240,47 @@ fn an_account_and_its_buckets_get_a_new_number_only_before_the_store_is_a_site()
 
     let [mut site, _] = joined::<2>();
     assert_eq!(site.run(renumber("alice")).refusal(), Refusal::UserConflict);
+}
+
+fn put_with_contact(site: &mut Site, email: &str) {
+    site.state.now_ms += 10;
+    let user = Some(User {
+        display_name: "Alice".to_owned(),
+        email: email.to_owned(),
+        ..secrets::sealed("alice", "alice-key")
+    });
+    site.state
+        .done(Command::PutUser(PutUser { user, origin: None }));
+}
+
+#[test]
+fn a_closed_account_loses_its_contact_at_all_sites_until_it_is_reopened() {
+    const EMAIL: &str = "alice@example.com";
+    let contacts = |all: &[Site; 2]| {
+        all.each_ref().map(|site| {
+            let row = site.state.row(&AccountKey("alice".to_owned())).unwrap();
+            row.display_name + &row.email
+        })
+    };
+    for level in [LEVEL_OF_SAFE_DEFAULTS - 1, LEVEL_OF_SAFE_DEFAULTS] {
+        let mut all = joined_at([level; 2]);
+        put_with_contact(&mut all[0], EMAIL);
+        converge(&mut all);
+        let open = contacts(&all);
+        all[0].state.done(Command::RemoveUser(RemoveUser {
+            access_key: "alice-key".to_owned(),
+            origin: None,
+        }));
+        converge(&mut all);
+        if level < LEVEL_OF_SAFE_DEFAULTS {
+            assert_eq!(contacts(&all), open);
+            all[1].state = std::mem::take(&mut all[1].state).raised();
+            expired_records::expire_after(&mut all[1].state, 0);
+            converge(&mut all);
+        }
+        assert_eq!(contacts(&all), ["", ""]);
+        put_with_contact(&mut all[0], EMAIL);
+        converge(&mut all);
+        assert_eq!(contacts(&all), open);
+    }
 }
