@@ -320,7 +320,9 @@ fn the_generated_key_is_erased_once_all_its_lines_are_supplied_from_elsewhere() 
         eventually("the status is current", HANG_LIMIT, || {
             let status = format!("{:?}", server.admin(&["cluster"]).output().unwrap());
             let warns = status.contains("has a key that is not supplied");
-            (warns == (*keys == first)).then_some(()).ok_or(status)
+            let names_link = status.contains("is in a data directory");
+            let is_right = warns == (*keys == first) && names_link == (*named == link);
+            is_right.then_some(()).ok_or(status)
         });
         server.stop();
     }

@@ -44,7 +44,7 @@ fn inode_of(file: &Path) -> Option<(u64, u64)> {
 
 impl KeyDirs {
     /// Erases the generated key in these directories and in `data`, if the supplied key has all its keys. Returns a fault for
-    /// each file that stays although the operator does not use that file.
+    /// each reason why a data disk still has the key.
     #[must_use]
     pub fn erase_generated(&self, supplied: SuppliedKey<'_>, data: &[PathBuf]) -> Vec<Fault> {
         let all = self.all.iter().map(|(_, dir)| dir).chain(data);
@@ -53,17 +53,18 @@ impl KeyDirs {
         let generated_in = |dir: &Path| Some((dir.to_owned(), inode_of(&dir.join(FILE))?));
         let found = dir_probe::on_each(&dirs, generated_in, |_| true);
         let found: Vec<_> = found.into_iter().flatten().flatten().collect();
-        // The other copies are then what protects the operator's file against the loss of its disk.
-        let is_on_data_disk = |file: &Path| {
+        let is_on_data_disk = |file: &&Path| {
             let (place, inode) = (identity::place(file), inode_of(file));
-            key_location::enclosing_store(file).is_some()
+            // The file can also be in a directory of this store that is not listed.
+            (!found.is_empty() && key_location::enclosing_store(file).is_some())
                 || dirs
                     .iter()
                     .any(|dir| place.starts_with(identity::place(dir)))
                 || found.iter().any(|(_, other)| Some(*other) == inode)
         };
-        if found.is_empty() || supplied.file.is_some_and(is_on_data_disk) {
-            return Vec::new();
+        // The generated copies stay, because they protect the operator's file against the loss of its disk.
+        if let Some(file) = supplied.file.filter(is_on_data_disk) {
+            return vec![on_data_disk(file)];
         }
         let is_covered = |dir: &Path| {
             let covers = |own: &MasterKey| supplied.key.with(own) == *supplied.key;
@@ -93,6 +94,18 @@ fn erase(dir: &Path) -> Option<Fault> {
     }
     tracing::info!(dir = %dir.display(), "the generated master key was erased, so every start needs the supplied key");
     None
+}
+
+fn on_data_disk(file: &Path) -> Fault {
+    Fault {
+        kind: FaultKind::Credentials,
+        part: file.display().to_string(),
+        problem: "the file of --master-key-file is in a data directory, or is a link to a file there, so a stolen disk reveals all secrets"
+            .to_owned(),
+        remedy: "Copy the file to a disk without data, name the copy in --master-key-file, and restart the server. That start \
+                 erases the generated `master-key` files; delete any other copy in the data directories yourself"
+            .to_owned(),
+    }
 }
 
 fn fault(dir: &Path, obstacle: &Obstacle) -> Fault {
@@ -141,12 +154,12 @@ mod tests {
             (Some("outside"), &[3, 2, 1], false, false, 0),
             (Some("outside"), &[1], true, true, 1),
             (Some("outside"), &[2], true, true, 2),
-            (Some("a/master-key"), &[1, 2], true, true, 0),
-            (Some("b/../a/./master-key"), &[1, 2], true, true, 0),
-            (Some("a/master-key.new"), &[1, 2], true, true, 0),
-            (Some("linked/master-key"), &[1, 2], true, true, 0),
-            (Some("symbolic"), &[1, 2], true, true, 0),
-            (Some("hard"), &[1, 2], true, true, 0),
+            (Some("a/master-key"), &[1, 2], true, true, 1),
+            (Some("b/../a/./master-key"), &[1, 2], true, true, 1),
+            (Some("a/master-key.new"), &[1, 2], true, true, 1),
+            (Some("linked/master-key"), &[1, 2], true, true, 1),
+            (Some("symbolic"), &[1, 2], true, true, 1),
+            (Some("hard"), &[1, 2], true, true, 1),
             (Some("/dev/null"), &[1, 2], false, true, 2),
             (in_memory.path().to_str(), &[1, 2], false, true, 2),
             (None, &[1, 2], false, true, 2),
