@@ -236,7 +236,7 @@ async fn admit(
                 bucket,
                 expected_owner: demands.expected_bucket_owner.as_deref(),
                 entry,
-                if_incomplete: version::if_incomplete(&gateway.service, &head).await?,
+                if_incomplete: version::if_incomplete(&head)?,
             };
             match authorize(&gateway.service, op, &head, &target, &request).await {
                 Ok((access, permit, found)) => {

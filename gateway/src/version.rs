@@ -6,7 +6,6 @@ use cairn_s3::api::configuration;
 use cairn_s3::as_of::{self, AS_OF};
 use cairn_s3::sigv4::is_unsigned;
 use cairn_s3::{Code, Head, Op, S3Error, Timestamp};
-use cairn_service::Service;
 use cairn_service::objects::Version;
 use cairn_service::past::IfIncomplete;
 
@@ -57,14 +56,11 @@ pub(crate) fn time(head: &HttpConditions) -> Result<Option<Timestamp>, S3Error> 
 /// Returns what a request wants if versions from its time may be gone.
 ///
 /// # Errors
-/// `InvalidArgument`. With an explicit `false`, a client relies on the check, so that is refused during an upgrade.
-pub(crate) async fn if_incomplete(service: &Service, head: &Head) -> Result<IfIncomplete, S3Error> {
+/// `InvalidArgument`.
+pub(crate) fn if_incomplete(head: &Head) -> Result<IfIncomplete, S3Error> {
     if !as_of::has_own(head) {
         return Ok(IfIncomplete::Fail);
     }
     let is_allowed = as_of::allows_incomplete(head)?;
-    if is_allowed == Some(false) {
-        service.require_exact_past().await?;
-    }
     Ok(IfIncomplete::allowed(is_allowed == Some(true)))
 }

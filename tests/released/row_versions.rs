@@ -102,6 +102,8 @@ fn must_have_them(client: &Client) {
     let layouts = ids.iter().map(|id| id.as_str() >= "8");
     assert_eq!(layouts.collect::<Vec<_>>(), [true, false], "{ids:?}");
     let past = Call::new("GET", OBJECT).header("x-cairn-as-of", &member(&facts, "then"));
+    // The store has yet to reach the level at which it knows that the past is complete.
+    let past = past.header("x-cairn-allow-incomplete", "true");
     assert_eq!(send(client, &past, 200).text(), "held");
     let tags = Call::new("GET", OBJECT).query("tagging", "");
     let tags = tags.query("versionId", ids.last().expect("a version"));

@@ -40,7 +40,7 @@ pub(super) async fn answer(
         limit.ok_or_else(|| JsonError::invalid(format!("limit is from 1 to {CAS_MISSING_MAX}")))?;
     let request = BucketRequest {
         expected_owner: head.header("x-amz-expected-bucket-owner")?,
-        if_incomplete: crate::version::if_incomplete(caller.service(), head).await?,
+        if_incomplete: crate::version::if_incomplete(head)?,
         ..BucketRequest::new(&caller.origin, bucket)
     };
     if let Some(size_min) = head.query().get("sibling") {

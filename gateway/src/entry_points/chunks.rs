@@ -34,6 +34,15 @@ pub(super) async fn list(cell: &Cell<'_>) -> Outcome {
     list_with(cell, &[base(cell)]).await
 }
 
+/// The source is the sibling of the target, and the response names only an object that the caller may read.
+pub(super) async fn find_sibling(cell: &Cell<'_>) -> Outcome {
+    let target = format!("/cas/objects{}?sibling=1", cell.target_path());
+    shows(
+        &cell.send(Method::GET, &target, &[], "").await?,
+        "from/file",
+    )
+}
+
 pub(super) async fn list_past(cell: &Cell<'_>) -> Outcome {
     list_with(
         cell,

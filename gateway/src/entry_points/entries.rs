@@ -148,6 +148,7 @@ fn reading() -> Vec<Entry> {
         entry!("GET in a snapshot", GetVersion, [], s3::get_in_snapshot()).after(PAST_READ),
         entry!("website", Get, [], s3::visit_website()).by(Actor::Visitor),
         entry!("chunk list", Get, ["CasListChunks"], chunks::list()).for_all_callers(),
+        entry!("search for a base", Get, [], chunks::find_sibling()).after(&[List]),
         entry!("chunk list of the past", GetVersion, [], chunks::list_past()).after(PAST_READ),
         entry!("chunk of a base", Get, ["CasGetChunk", "CasHeadChunk"], chunks::get()),
         entry!("sums of a base", Get, ["CasGetSums"], chunks::get_sums()),

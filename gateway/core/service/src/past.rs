@@ -75,12 +75,29 @@ impl BucketAccess {
 }
 
 impl Service {
+    /// Prepares a query of a past time. Every such query of a client begins here.
+    ///
+    /// # Errors
+    /// `InvalidArgument` if the time is too far ahead, and those of [`Service::require_exact_past`].
+    #[boxed]
+    pub async fn prepare_past_read(
+        &self,
+        time_ms: u64,
+        if_incomplete: IfIncomplete,
+    ) -> Result<(), S3Error> {
+        // The level comes before the query, because a query at an earlier level reports no incomplete period.
+        if if_incomplete == IfIncomplete::Fail {
+            self.require_exact_past().await?;
+        }
+        self.await_time(time_ms).await
+    }
+
     /// Waits until the clock has passed a time. The metadata would wait too, but would then appear to be slow.
     ///
     /// # Errors
     /// `InvalidArgument` if the time is too far ahead.
     #[boxed]
-    pub async fn await_time(&self, time_ms: u64) -> Result<(), S3Error> {
+    pub(crate) async fn await_time(&self, time_ms: u64) -> Result<(), S3Error> {
         let now_ms = self.clock.wall();
         match time_ms.saturating_sub(now_ms) {
             0 => {}
@@ -100,10 +117,12 @@ impl Service {
     /// # Errors
     /// Those of a feature level that is too low.
     #[boxed]
-    pub async fn require_exact_past(&self) -> Result<(), S3Error> {
+    pub(crate) async fn require_exact_past(&self) -> Result<(), S3Error> {
         let (views, what) = (&self.path.views, "Complete reads of the past");
+        let refused = "the store cannot tell whether versions are missing. To use the versions that are left, read the bucket \
+                       with --allow-incomplete, a library's allow_incomplete, or the header x-cairn-allow-incomplete: true.";
         views
-            .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "this request")
+            .require_level(LEVEL_OF_SAFE_DEFAULTS, what, refused)
             .await
     }
 

@@ -257,7 +257,9 @@ impl SearchCall<'_> {
         let asked = self.request.query.as_of_ms.map(Timestamp::from_millis);
         let (as_of_ms, snapshot) = access.past_state(asked);
         if let Some(time_ms) = as_of_ms {
-            service.await_time(time_ms).await?;
+            service
+                .prepare_past_read(time_ms, self.request.if_incomplete)
+                .await?;
         }
         // The uploads come first, so that an upload that is completed meanwhile is found as an object.
         if filter.unencrypted

@@ -1,12 +1,13 @@
 //! Reads of the past with `x-cairn-as-of`.
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_s3::Timestamp;
 use http::{Method, Request};
 use serde_json::json;
 
 use super::listing::all;
-use crate::fakes::keyspace::cluster::CountersKey;
+use crate::fakes::keyspace::cluster::{ClusterKey, CountersKey};
 use crate::fakes::{Got, Site};
 
 const ENABLED: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
@@ -219,5 +220,30 @@ async fn the_past_needs_the_permissions_for_versions() {
             // A cache that ignores the header would show the past to everyone.
             assert_eq!(read(target, Some(&then)).await, 400, "{target}");
         }
+    }
+}
+
+/// Below that level, no gap is recorded, so the result could be wrong.
+#[tokio::test]
+async fn during_an_upgrade_a_read_must_allow_an_incomplete_past() {
+    let site = Site::new(1, 0);
+    site.metadata
+        .change_row(&ClusterKey, |row| row.level = LEVEL_OF_SAFE_DEFAULTS - 1);
+    let site = site.with_bucket().await;
+    put(&site, "/bucket?versioning", ENABLED).await;
+    put(&site, "/bucket/a", "one").await;
+    let time = time(&site);
+    let allowed = [(AS_OF, time.as_str()), ("x-cairn-allow-incomplete", "true")];
+    for target in [
+        "/bucket/a",
+        "/bucket",
+        "/bucket?list-type=2",
+        "/cas/objects/bucket/a",
+    ] {
+        let refused = at(&site, &time, Method::GET, target).await;
+        assert_eq!(refused.status, 501, "{target}");
+        assert!(refused.text().contains("--allow-incomplete"), "{target}");
+        let got = site.call_with(Method::GET, target, &allowed, "").await;
+        assert_eq!(got.status, 200, "{target}: {}", got.text());
     }
 }

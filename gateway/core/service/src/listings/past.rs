@@ -24,7 +24,8 @@ impl Service {
         let bucket = access.bucket();
         (query.as_of_ms, query.snapshot) = access.past_state(time);
         if let Some(time_ms) = query.as_of_ms {
-            self.await_time(time_ms).await?;
+            self.prepare_past_read(time_ms, access.if_incomplete)
+                .await?;
             self.require_imported(bucket, "a listing of the past")
                 .await?;
         }

@@ -24,6 +24,7 @@ use cairn_wire::metadata::find_version::Which;
 
 use crate::access::{About, BucketRequest, Existing, Facet, Intent, Purpose, StoreAccess};
 use crate::old_store::{self, Fetched};
+use crate::past::IfIncomplete;
 use crate::{BucketAccess, Service, attributes, bucket_snapshots, tuning};
 
 /// The version of an object that a request means.
@@ -248,7 +249,7 @@ impl Service {
                 read_index::share(SharedRows::Object, wanted.not_before, found).await?
             }
             // Boxed, because requests rarely take this path and would all reserve the memory for it.
-            _ => Box::pin(self.query_version(query(), version)).await?,
+            _ => Box::pin(self.query_version(query(), version, request.if_incomplete)).await?,
         };
         let mut is_elsewhere = false;
         if version == Version::Newest
@@ -307,7 +308,10 @@ impl Service {
         };
         let answer = match version {
             Version::Newest => self.path.metadata.find(query).await?,
-            _ => self.query_version(query, version).await?,
+            _ => {
+                self.query_version(query, version, IfIncomplete::ReadRest)
+                    .await?
+            }
         };
         let is_same = answer
             .bucket
@@ -329,9 +333,10 @@ impl Service {
         &self,
         query: wire::FindObject,
         version: Version,
+        if_incomplete: IfIncomplete,
     ) -> Result<wire::FoundAnswer, S3Error> {
         if let Version::AsOf(time) = version {
-            self.await_time(time.millis()).await?;
+            self.prepare_past_read(time.millis(), if_incomplete).await?;
         }
         let query = wire::FindVersion {
             bucket: query.bucket,
@@ -508,7 +513,10 @@ impl Service {
         };
         let answer = match access.snapshot() {
             Some(id) => self.query_snapshot(query, id, version).await?,
-            None => self.query_version(query, version).await?,
+            None => {
+                self.query_version(query, version, access.if_incomplete)
+                    .await?
+            }
         };
         check_time(bucket, answer.earliest_ms)?;
         access.if_incomplete.check(answer.incomplete.as_deref())?;
