@@ -31,6 +31,13 @@ def test_javascript_passes_its_linter_and_its_tests(js_home, proxy, bucket):
 
 
 @pytest.mark.basic
+def test_javascript_of_the_console_passes_the_linter(js_home):
+    biome = js_home.parent / "clients/js/node_modules/.bin/biome"
+    console = CLIENTS.parent / "gateway/api/admin/console"
+    run(biome, "lint", "--error-on-warnings", *console.rglob("*.js"), cwd=console)
+
+
+@pytest.mark.basic
 @pytest.mark.go
 def test_go_passes_its_linter_and_its_tests(proxy, bucket):
     assert run("gofmt", "-l", CLIENTS / "go", CLIENTS / "tests") == ""

@@ -136,7 +136,9 @@ export const open = async ({ main, session, signal }) => {
   draw()
   if (found.length) showSavings(savings, session).catch(console.error)
   let timer
-  const changed = () => { timer ??= setTimeout(() => { timer = undefined; draw() }, DRAWN_EVERY) }
+  const changed = () => {
+    if (!timer) timer = setTimeout(() => { timer = undefined; draw() }, DRAWN_EVERY)
+  }
   addDetails(found, session, signal, changed).catch(console.error)
   watch(place, async () => {
     const current = await buckets(session)

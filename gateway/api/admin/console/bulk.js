@@ -164,7 +164,7 @@ export class Outcome {
     if (job.undercounted) this.problems.push(`Job ${name} was interrupted, and may have changed more objects than it has counted.`)
     this.isUndercounted ||= job.undercounted
     this.failed += job.failures
-    if (job.failures + job.kept > 0) (await jobReport(job)).reasons.forEach(({ key, reason }) => this.keep(key, reason))
+    if (job.failures + job.kept > 0) for (const { key, reason } of (await jobReport(job)).reasons) this.keep(key, reason)
     return job
   }
 

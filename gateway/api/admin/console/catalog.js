@@ -76,7 +76,7 @@ export const measure = async ({ bucket, folder, asOf }, sizes, changed, signal) 
     const page = await ask({ bucket, prefix: folder, as_of: asOf, group: '/', token }, signal)
     // The sums would lack the objects that are still in the other store.
     if (page.importing.length) return
-    page.folders.forEach((sum) => sizes.set(sum.prefix, sum))
+    for (const sum of page.folders) sizes.set(sum.prefix, sum)
     changed()
     token = page.token
     scanned += page.scanned

@@ -42,7 +42,7 @@ class Deletion extends Outcome {
     const failedKeys = []
     for await (const { deleted, errors } of deleteInBatches(this.bucket, named)) {
       this.deleted += deleted
-      errors.forEach(({ key, message }) => this.fail(key, message))
+      for (const { key, message } of errors) this.fail(key, message)
       failedKeys.push(...errors.map(({ key }) => key))
     }
     return failedKeys
@@ -136,7 +136,7 @@ export const deleteObjects = async (bucket, items, { session, may, changed }) =>
   const canDeleteVersions = may.has('s3:DeleteObjectVersion') && may.has('s3:ListBucketVersions')
   const forGood = canDeleteVersions && check('Also delete all versions', { name: 'versions' })
   const meaning = h('p')
-  const isForGood = () => Boolean(forGood && forGood.querySelector('input').checked)
+  const isForGood = () => forGood ? forGood.querySelector('input').checked : false
   const draw = () => {
     show(meaning, isForGood() ? 'This cannot be undone.' : explained).className = isForGood() ? 'note bad' : ''
   }

@@ -103,7 +103,7 @@ export const live = (place, load, options) => {
       mark(place)
     } finally {
       // The place may have left the document and come back, as the content of a tab does.
-      watching ??= watch(place, update, options).then(() => { watching = undefined })
+      if (!watching) watching = watch(place, update, options).then(() => { watching = undefined })
     }
   }
 }

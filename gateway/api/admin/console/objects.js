@@ -191,7 +191,7 @@ class Browser {
     }
     if (names !== this.names) return
     list.chosen.clear()
-    if (isWanted) list.items.forEach((item) => list.chosen.add(item))
+    if (isWanted) for (const item of list.items) list.chosen.add(item)
     list.draw()
     this.select()
   }

@@ -48,7 +48,7 @@ export const protection = async (object, headers, { may, changed }) => {
     const isChanged = mode.value !== present || (mode.value && until.value !== local(end))
     if (mode.value && !until.value) throw new FieldError(until, 'Choose when the retention period ends.')
     // The input shows no seconds.
-    const wanted = { mode: mode.value, until: new Date(until.value === local(end) ? end : until.value), isShorter: shorter && shorter.querySelector('input').checked }
+    const wanted = { mode: mode.value, until: new Date(until.value === local(end) ? end : until.value), isShorter: shorter ? shorter.querySelector('input').checked : false }
     if (isChanged && mode.value === 'COMPLIANCE') {
       await confirmed('Protect this version?', `This version cannot be deleted before ${exactTime(wanted.until)}, not even by the cluster operator.`, 'Protect')
     }

@@ -26,7 +26,9 @@ const bookmark = (element, node) => {
 const keepScrolling = (element) => {
   const scrolled = [element, ...element.querySelectorAll('*')].filter((one) => one.scrollLeft || one.scrollTop)
   const positions = scrolled.map((one) => [bookmark(element, one), one.scrollLeft, one.scrollTop])
-  return () => positions.forEach(([find, left, top]) => find()?.scrollTo(left, top))
+  return () => {
+    for (const [find, left, top] of positions) find()?.scrollTo(left, top)
+  }
 }
 
 const keepFocus = (element) => {
@@ -51,6 +53,6 @@ const keepSelection = (element) => {
 export const keepingPlace = (element, replace) => {
   const restorers = [keepScrolling, keepFocus, keepSelection].map((keep) => keep(element))
   replace()
-  restorers.forEach((restore) => restore())
+  for (const restore of restorers) restore()
   return element
 }

@@ -42,6 +42,7 @@ export const policyOf = ({ buckets, names, keys, isOld }) => {
     ...listings('write'),
     located.length && statement('Locate', ['s3:GetBucketLocation', 's3:GetBucketVersioning'], located),
     names && statement('Names', 's3:ListAllMyBuckets', '*'),
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: a policy variable
     keys && statement('Keys', KEYS, 'arn:aws:iam::*:user/${aws:username}'),
     // IAM asks for this permission on the whole account.
     keys && statement('KeyUse', 'iam:GetAccessKeyLastUsed', '*'),

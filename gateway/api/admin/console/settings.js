@@ -126,7 +126,7 @@ class Editor {
     const { section, context } = this
     this.area = undefined
     this.form = undefined
-    this.modes.forEach((mode, index) => mode.setAttribute('aria-pressed', (index === 1) === this.isText))
+    for (const [index, mode] of this.modes.entries()) mode.setAttribute('aria-pressed', (index === 1) === this.isText)
     const model = this.isText ? undefined : section.parse(this.text)
     let content
     if (this.isText) {

@@ -169,7 +169,7 @@ const createUser = async (account) => {
     }
     const isWanted = account.mayCreateKeys && key.querySelector('input').checked
     const made = isWanted && await account.run('CreateAccessKey', { UserName }).catch(lacks('its access key was not'))
-    return { UserName, key: made && made.AccessKey }
+    return { UserName, key: made ? made.AccessKey : undefined }
   }
   const content = [field('Name', name, 'Letters, digits and +=,.@_-'), form.element, account.mayCreateKeys ? key : noKey]
   const made = await ask({ title: 'Create a user', content, confirm: 'Create', submit })

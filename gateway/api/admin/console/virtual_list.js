@@ -100,7 +100,7 @@ export class VirtualList {
 
   choose(from, to) {
     const [first, last] = from < to ? [from, to] : [to, from]
-    this.items.slice(first, last + 1).forEach((item) => this.chosen.add(item))
+    for (const item of this.items.slice(first, last + 1)) this.chosen.add(item)
     this.changed()
   }
 

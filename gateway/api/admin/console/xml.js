@@ -15,7 +15,7 @@ export const all = (element, name) => [...(element?.children ?? [])].filter((chi
 export const one = (element, name) => all(element, name)[0]
 export const text = (element, name) => one(element, name)?.textContent ?? ''
 
-const escape = (text) =>
+const escapeText = (text) =>
   String(text).replace(/[&<>"\r]/g, (c) => ({ '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', '\r': '&#13;' })[c])
 
 // Writes an element. Its content is a text, or an object with the elements in it. An array repeats the element, and
@@ -23,7 +23,7 @@ const escape = (text) =>
 export const write = (name, content, indent = '') => {
   if (content === undefined || content === null) return ''
   if (Array.isArray(content)) return content.map((each) => write(name, each, indent)).join('')
-  if (typeof content !== 'object') return `${indent}<${name}>${escape(content)}</${name}>\n`
+  if (typeof content !== 'object') return `${indent}<${name}>${escapeText(content)}</${name}>\n`
   const inner = Object.entries(content).map(([name, value]) => write(name, value, `${indent}  `)).join('')
   return inner ? `${indent}<${name}>\n${inner}${indent}</${name}>\n` : `${indent}<${name}/>\n`
 }
@@ -34,7 +34,7 @@ export const print = (element, indent = '') => {
   const inner = [...element.children].map((child) => print(child, `${indent}  `)).join('')
   if (inner) return `${indent}<${name}>\n${inner}${indent}</${name}>\n`
   const content = element.textContent
-  return content ? `${indent}<${name}>${escape(content)}</${name}>\n` : `${indent}<${name}/>\n`
+  return content ? `${indent}<${name}>${escapeText(content)}</${name}>\n` : `${indent}<${name}/>\n`
 }
 
 // Returns whether two elements mean the same: the order of different elements and empty ones do not matter.

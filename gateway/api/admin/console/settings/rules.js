@@ -26,7 +26,7 @@ export const rules = ({ models, create, row, title, add, none }) => {
     list.append(card)
     draw()
   }
-  models.forEach((model) => append(model, true))
+  for (const model of models) append(model, true)
   draw()
   const addNew = () => {
     append(create())
