@@ -91,7 +91,7 @@ pub(super) fn describe(
     now_ms: u64,
 ) -> Result<Job, S3Error> {
     let mut progress: Progress = progress::read(&job.progress)?;
-    if (progress.is_interim && job.session == 0) || is_cancelling(&job) {
+    if (progress.is_interim && job.session == 0) || job.is_abandoned || is_cancelling(&job) {
         progress.lose_step();
     }
     let shown = progress.shown();

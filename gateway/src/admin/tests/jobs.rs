@@ -386,8 +386,8 @@ async fn a_paused_job_waits_and_another_gateway_goes_on() {
     working.abort();
 }
 
-#[tokio::test]
-async fn a_job_that_has_lost_a_step_says_that_its_counts_are_too_low() {
+/// Returns another gateway of a store in which the first gateway has stopped during a step of `job`.
+async fn after_a_lost_step() -> Site {
     let site = with_objects(&["a", "b"]).await;
     let job = json!({
         "kind": "delete", "name": "job",
@@ -404,7 +404,12 @@ async fn a_job_that_has_lost_a_step_says_that_its_counts_are_too_low() {
     drop(session);
     site.call(Method::DELETE, "/bucket/a", "").await;
     site.gateway.close().await;
-    let another = site.another_gateway();
+    site.another_gateway()
+}
+
+#[tokio::test]
+async fn a_job_that_has_lost_a_step_says_that_its_counts_are_too_low() {
+    let another = after_a_lost_step().await;
     let working = work(&another);
     let ended = until(&another, "job", "done").await;
     assert_eq!(
@@ -412,6 +417,15 @@ async fn a_job_that_has_lost_a_step_says_that_its_counts_are_too_low() {
         (&json!(1), &json!(true))
     );
     working.abort();
+}
+
+/// No gateway takes such a job again, so only its row can tell.
+#[tokio::test]
+async fn a_job_that_is_cancelled_after_a_lost_step_says_that_its_counts_are_too_low() {
+    let another = after_a_lost_step().await;
+    assert_eq!(steer(&another, "job", "cancel").await, 200);
+    let ended = until(&another, "job", "cancelled").await;
+    assert_eq!(ended["undercounted"], true);
 }
 
 #[tokio::test]

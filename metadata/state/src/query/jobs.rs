@@ -41,7 +41,11 @@ fn with_gateway(rows: &Rows<'_>, job: Job) -> Result<Job, ApplyError> {
             gateway: session.gateway,
             ..job
         },
-        None => Job { session: 0, ..job },
+        None => Job {
+            session: 0,
+            is_abandoned: job.session != 0,
+            ..job
+        },
     })
 }
 
