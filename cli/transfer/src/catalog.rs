@@ -11,14 +11,6 @@ pub(crate) fn commit_time(version_id: Option<&str>) -> Option<Timestamp> {
     VersionId::parse(version_id?).ok()?.commit_time()
 }
 
-/// Adds the milliseconds to a `Last-Modified`, if the version was committed in that second.
-pub(crate) fn with_fraction(last_modified: Timestamp, version_id: Option<&str>) -> Timestamp {
-    match commit_time(version_id) {
-        Some(time) if time.whole_second() == last_modified => time,
-        Some(_) | None => last_modified,
-    }
-}
-
 /// Makes `modified` the time that selects the version, if the entry has the `Last-Modified` of S3 there. Such entries come
 /// from searches of the current objects and from backups.
 pub fn show_commit_time(entry: &mut CatalogEntry) {

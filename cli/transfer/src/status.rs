@@ -1,12 +1,12 @@
 //! Describes one object, for `cairn stat`.
 
-use cairn_objects::{Timestamp, encoded_words};
+use cairn_objects::{Timestamp, VersionId, encoded_words};
 use serde::Serialize;
 
 use crate::attributes::{
     self, CONTENT_TYPE, CUSTOMER_ALGORITHM, ENCRYPTION, KMS_KEY, METADATA, STORAGE_CLASS, TAG_COUNT,
 };
-use crate::catalog::{commit_time, with_fraction};
+use crate::catalog::commit_time;
 use crate::{HeaderList, ObjectName, Result, TransferError, TransferRun};
 
 /// The beginnings of further headers that describe the object, and not the response.
@@ -76,7 +76,7 @@ impl TransferRun<'_> {
         let written = headers
             .get("last-modified")
             .and_then(|text| Timestamp::from_http_date(text))
-            .map(|time| with_fraction(time, version_id.as_deref()));
+            .map(|time| VersionId::with_fraction(time, version_id.as_deref()));
         let committed = commit_time(version_id.as_deref());
         // The null version has no time in its ID, and no read of the past accepts the time of a commit in a live import.
         let looked_up = version_id

@@ -20,6 +20,15 @@ pub(super) async fn link(cell: &Cell<'_>) -> Outcome {
     )
 }
 
+pub(super) async fn deletions(cell: &Cell<'_>) -> Outcome {
+    let cell = cell.through(Via::Console);
+    let query = json!({ "bucket": "bucket", "prefix": cell.prefix(), "scan": {} }).to_string();
+    shows(
+        &cell.send(Method::POST, "/deletions", &[], &query).await?,
+        "deletions",
+    )
+}
+
 pub(super) async fn archive(cell: &Cell<'_>) -> Outcome {
     download(cell, None).await
 }

@@ -184,6 +184,7 @@ fn listing() -> Vec<Entry> {
         entry!("ListObjects", List, ["ListObjects"], s3::list_v1()),
         entry!("console listing", List, [], through(Console, List)),
         entry!("console listing of versions", ListVersions, ["ListObjectVersions"], through(Console, ListVersions)),
+        entry!("console search of deletions", ListVersions, ["console /deletions"], console::deletions()),
         entry!("listing of the past", ListVersions, [], s3::list_past()).after(&[List]),
         entry!("listing of a snapshot", ListVersions, [], s3::list_snapshot()).after(&[List]),
         entry!("comparison of a snapshot", ListVersions, ["GET /v1/buckets/{bucket}/snapshots/{name}/diff"], json_api::compare_snapshot()).after(&[List]),

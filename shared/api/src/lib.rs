@@ -18,6 +18,7 @@ pub mod cluster;
 pub mod codings;
 pub mod commits;
 pub mod compression;
+pub mod deletions;
 pub mod description;
 pub mod diagnosis;
 pub mod error;

@@ -180,6 +180,10 @@ fn objects_are_restored_copied_moved_and_edited() {
     let mut site = Site::new(1);
     let (server, console) = start(&mut site, &browser);
     let client = &server.client;
+    must_put(client, "photos/2024/unwanted.jpg", b"unwanted");
+    send(client, &Call::new("DELETE", "photos/2024/unwanted.jpg"));
+    // This pause ends a run of deletions.
+    std::thread::sleep(std::time::Duration::from_millis(1_300));
     for key in ["readme.md", "readme.md", "2024/a.jpg"] {
         send(client, &Call::new("DELETE", &format!("photos/{key}")));
     }
@@ -188,6 +192,10 @@ fn objects_are_restored_copied_moved_and_edited() {
     browser.find("//*[@role='option'][contains(., 'readme.md')]");
     choose(&browser, &["readme.md", "2024/"]);
     browser.press("Restore");
+    find_count(
+        &browser,
+        "1 will stay deleted, because the deletion was earlier",
+    );
     submit_dialog(&browser);
     browser.find("//*[@role='status'][contains(., '2 objects restored')]");
     assert_eq!(text(client, "photos/readme.md"), "readme.md");

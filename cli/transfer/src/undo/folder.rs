@@ -1,52 +1,12 @@
 //! Reverts the deletion of a folder, for `cairn undo --recursive`.
 //!
-//! S3 deletes a folder object by object, so only their times show which delete markers belong together. A first scan finds
-//! the beginning of the last run of deletions, and a second scan restores what was deleted since. Deletions that were
-//! already undone still count as a run, so a repeated command continues its work and never reaches further back.
+//! A first scan finds the beginning of the last run of deletions, and a second scan restores what was deleted since.
 
-use std::collections::BTreeMap;
-
-use cairn_api::route::Route;
-use cairn_api::routes;
-use cairn_objects::Timestamp;
+use cairn_api::deletions::{DeletionRuns, DeletionScan, KeyDeletion};
+use cairn_objects::{Timestamp, VersionId};
 
 use super::{NEEDS_CAIRN, NO_VERSION_LEFT, Undone, UndoneChange};
-use crate::catalog::with_fraction;
 use crate::{ObjectName, Result, TransferError, TransferRun, workers};
-
-/// Deletions are counted in slots of this length.
-const SLOT_MS: u64 = 100;
-/// The number of the newest slots that are kept. They cover at least a day.
-const SLOTS_MAX: usize = 864_000;
-/// A longer pause ends a run of deletions.
-const PAUSE_MS: u64 = 1_000;
-/// Clients list and delete large folders in batches, so each deleted object allows for a slightly longer pause.
-const PAUSE_PER_OBJECT_MS: u64 = 10;
-const PAUSE_MAX_MS: u64 = 60_000;
-
-/// The last deletion of a key.
-struct KeyDeletion {
-    key: String,
-    /// The time of the first delete marker. A repeated deletion adds another marker, but deletes nothing.
-    time: Timestamp,
-    /// The current delete marker, or `None` if the key has an object again.
-    marker_id: Option<String>,
-    /// The deleted version, if it still exists.
-    version_id: Option<String>,
-}
-
-/// Returns the beginning of the last run, given the number of deletions in each slot.
-fn start_of_last_run(slots: &BTreeMap<u64, u64>) -> Timestamp {
-    let (mut start_ms, mut previous_ms, mut deleted) = (0, 0, 0);
-    for (&time_ms, count) in slots {
-        if time_ms - previous_ms > PAUSE_MAX_MS.min(PAUSE_MS + deleted * PAUSE_PER_OBJECT_MS) {
-            (start_ms, deleted) = (time_ms, 0);
-        }
-        previous_ms = time_ms;
-        deleted += count;
-    }
-    Timestamp::from_millis(start_ms)
-}
 
 impl TransferRun<'_> {
     /// Restores the objects of a folder that were deleted at or after `since`, by default in the last run of deletions.
@@ -67,12 +27,13 @@ impl TransferRun<'_> {
         self.each_deletion(&folder, |deletions| {
             let mut wanted = Vec::new();
             for deletion in deletions {
-                match (deletion.time >= since, deletion.marker_id.is_some()) {
+                let time = Timestamp::from_millis(deletion.time_ms);
+                match (time >= since, deletion.marker_id.is_some()) {
                     (true, true) => wanted.push(deletion),
                     (true, false) => existing += 1,
                     (false, true) if deletion.version_id.is_some() => {
                         earlier += 1;
-                        oldest = oldest.min(deletion.time);
+                        oldest = oldest.min(time);
                     }
                     (false, _) => {}
                 }
@@ -123,25 +84,18 @@ impl TransferRun<'_> {
             object,
             change: UndoneChange::Deletion,
             version_id,
-            deleted: Some(deletion.time),
+            deleted: Some(Timestamp::from_millis(deletion.time_ms)),
         })
     }
 
     /// Returns when the last run of deletions in a folder began.
     fn last_run(&self, folder: &ObjectName) -> Result<Timestamp> {
-        let mut slots = BTreeMap::new();
+        let mut runs = DeletionRuns::default();
         self.each_deletion(folder, |deletions| {
-            // The deletion of a mistyped name leaves a marker too, which must not hide the real deletion before it.
-            for deletion in deletions.iter().filter(|one| one.version_id.is_some()) {
-                let slot_ms = deletion.time.millis() / SLOT_MS * SLOT_MS;
-                *slots.entry(slot_ms).or_default() += 1;
-                if slots.len() > SLOTS_MAX {
-                    slots.pop_first();
-                }
-            }
+            runs.add(&deletions);
             Ok(())
         })?;
-        Ok(start_of_last_run(&slots))
+        Ok(Timestamp::from_millis(runs.last_start_ms()))
     }
 
     /// Passes the last deletion of each key to `step`, a page at a time.
@@ -150,74 +104,19 @@ impl TransferRun<'_> {
         folder: &ObjectName,
         mut step: impl FnMut(Vec<KeyDeletion>) -> Result<()>,
     ) -> Result<()> {
-        let query = routes::Search::new()
-            .bucket(&folder.bucket)
-            .prefix(&folder.key)
-            .versions(true);
-        // The versions of a key come newest first, and can continue on the next page.
-        let mut open: Option<KeyDeletion> = None;
-        let mut token: Option<String> = None;
+        let mut scan = DeletionScan::default();
         loop {
-            let page = match self
-                .store
-                .search(query.clone().with(token.as_deref(), routes::Search::token))
-            {
-                Err(error) if token.is_none() && !error.is_denied() => {
+            let page = match self.store.search(scan.search(&folder.bucket, &folder.key)) {
+                Err(error) if scan.token.is_none() && !error.is_denied() => {
                     return Err(TransferError::new(NEEDS_CAIRN, error));
                 }
                 page => page?,
             };
-            if !page.importing.is_empty() {
-                let why = "the bucket is being imported, so its versions are incomplete";
-                return Err(TransferError::new(folder, why));
+            let deletions = scan.advance(page, VersionId::written_ms);
+            step(deletions.map_err(|error| TransferError::new(folder, error))?)?;
+            if scan.token.is_none() {
+                return Ok(());
             }
-            let mut deletions = Vec::new();
-            for entry in page.entries {
-                deletions.extend(open.take_if(|deletion| deletion.key != entry.key));
-                let written = entry.last_modified.as_ref().unwrap_or(&entry.modified);
-                let written = Timestamp::from_rfc3339(written)
-                    .ok_or_else(|| TransferError::new("the answer", "a time is invalid"))?;
-                let time = with_fraction(written, entry.version_id.as_deref());
-                match (&mut open, entry.delete_marker == Some(true)) {
-                    (None, true) => {
-                        open = Some(KeyDeletion {
-                            key: entry.key,
-                            time,
-                            marker_id: entry.version_id.filter(|_| entry.latest == Some(true)),
-                            version_id: None,
-                        });
-                    }
-                    (Some(deletion), true) if deletion.version_id.is_none() => deletion.time = time,
-                    (Some(deletion), false) if deletion.version_id.is_none() => {
-                        deletion.version_id = entry.version_id;
-                    }
-                    (None, false) | (Some(_), _) => {}
-                }
-            }
-            token = page.token;
-            if token.is_none() {
-                deletions.extend(open);
-                return step(deletions);
-            }
-            step(deletions)?;
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pause_ends_a_run_unless_it_follows_a_large_batch() {
-        for (slots, start_ms) in [
-            (vec![], 0),
-            (vec![(5_000, 1), (6_000, 1), (7_000, 1)], 5_000),
-            (vec![(5_000, 3), (6_100, 1_000), (16_000, 1_000)], 6_100),
-            (vec![(5_000, 1_000_000), (66_000, 1)], 66_000),
-        ] {
-            let start = start_of_last_run(&slots.into_iter().collect());
-            assert_eq!(start.millis(), start_ms);
         }
     }
 }

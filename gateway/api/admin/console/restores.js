@@ -4,7 +4,6 @@ import { json } from './api.js'
 import { askWithCounts, counts, forEach, Outcome, REASONS_MAX, reasonTable } from './bulk.js'
 import { fail, field, h, sure, tell } from './dom.js'
 import { exactTime, number, plural, pointInTime } from './format.js'
-import { history, pages } from './listing.js'
 import { nameOf } from './names.js'
 import { restoreVersion, versionAt } from './past.js'
 
@@ -21,39 +20,45 @@ const restoreEach = async (found, restore) => {
   outcome.report(`${outcome.counted(restored, 'object')} restored`)
 }
 
-// Yields the deleted objects among some items and in their folders, each with its newest delete `marker`, the `version` below
-// its markers, and the `time` of its deletion. Deleting an object again adds a marker, but changes neither version nor time.
-async function* deletedObjects(bucket, items, since, signal) {
-  const isWanted = ({ time }) => !since || new Date(time) >= since
-  for (const item of items) {
-    // The versions of a key can continue on the next page.
-    let open
-    const listed = item.key ? [await history(bucket, item.key)] : pages({ bucket, prefix: item.folder, versions: true }, signal)
-    for await (const versions of listed) {
-      const found = []
-      for (const { key, version, time, latest, gone } of versions) {
-        if (latest) {
-          if (open) found.push(open)
-          open = gone && { key, marker: version, time }
-        } else if (open && !open.version) Object.assign(open, gone ? { time } : { version })
-      }
-      yield found.filter(isWanted)
-    }
-    if (open && isWanted(open)) yield [open]
+// Yields lists of the objects among some items and in their folders that are still deleted. `isWanted` marks those that were
+// deleted at or after the time of their item in `starts`.
+async function* deletedObjects(bucket, starts, signal) {
+  for (const [{ key, folder }, start] of starts) {
+    let scan = {}
+    do {
+      const page = await json('POST', '/deletions', { bucket, prefix: key ?? folder, scan }, signal)
+      const found = page.deletions.filter((one) => one.marker_id && (!key || one.key === key))
+      yield found.map((one) => ({ ...one, isWanted: one.time_ms >= start }))
+      scan = page.scan
+      // A key comes before the longer keys that begin with it.
+    } while (scan.token && (!key || scan.open?.key === key))
   }
 }
 
+// Returns the time from which each item is restored. For a folder, the default is the beginning of its last run of deletions.
+const startsOf = async (bucket, items, since, signal) => {
+  const starts = new Map()
+  for (const item of items) {
+    if (since || item.key) starts.set(item, since ? new Date(since).getTime() : 0)
+    else starts.set(item, (await json('POST', '/deletions', { bucket, prefix: item.folder }, signal)).since_ms)
+  }
+  return starts
+}
+
 async function* countDeleted(found) {
-  let [restorable, lost, first, last] = [0, 0]
+  let [restorable, lost, earlier, first, last] = [0, 0, 0, Infinity, 0]
   const describeDeleted = () => [
-    counts([restorable, `deleted ${restorable === 1 ? 'object' : 'objects'} will be restored`], [lost, 'cannot be restored, because no version is left', 'bad']),
-    first && h('p', {}, `Deleted ${[...new Set([first, last].map(exactTime))].join(' to ')}.`)]
+    counts(
+      [restorable, `deleted ${restorable === 1 ? 'object' : 'objects'} will be restored`],
+      [earlier, 'will stay deleted, because the deletion was earlier', 'warn'],
+      [lost, 'cannot be restored, because no version is left', 'bad']),
+    restorable > 0 && h('p', {}, `Deleted ${[...new Set([first, last].map(exactTime))].join(' to ')}.`)]
   for await (const objects of found) {
-    const times = objects.filter(({ version }) => version).map(({ time }) => time)
-    restorable += times.length
-    lost += objects.length - times.length
-    const sorted = [first, last, ...times].filter(Boolean).sort()
-    ;[first, last] = [sorted[0], sorted.at(-1)]
+    for (const { isWanted, version_id, time_ms } of objects) {
+      if (!isWanted) earlier += Number(Boolean(version_id))
+      else if (!version_id) lost += 1
+      else [restorable, first, last] = [restorable + 1, Math.min(first, time_ms), Math.max(last, time_ms)]
+    }
     yield describeDeleted()
   }
 }
@@ -63,19 +68,27 @@ async function* countDeleted(found) {
 export const restoreDeleted = async (bucket, items) => {
   const since = h('input', { type: 'datetime-local', step: '1' })
   const hasFolders = items.some((item) => item.folder !== undefined)
-  const found = (signal) => deletedObjects(bucket, items, since.value && new Date(since.value), signal)
+  // The restore uses the times of the count, so that a later deletion does not change what the user has confirmed.
+  let starts
+  async function* count(signal) {
+    starts = await startsOf(bucket, items, since.value, signal)
+    yield* countDeleted(deletedObjects(bucket, starts, signal))
+  }
+  async function* wanted() {
+    for await (const objects of deletedObjects(bucket, starts)) yield objects.filter(({ isWanted }) => isWanted)
+  }
   const isConfirmed = await askWithCounts({
     title: `Restore ${items.length === 1 ? nameOf(items[0]) || bucket : plural(items.length, 'item')}?`,
     content: [h('p', {}, 'The last version of each deleted object becomes current again. Existing objects are not changed.'),
-      hasFolders && field('Only objects deleted since', since, 'Leave this empty to restore all deleted objects.')],
-    count: (signal) => countDeleted(found(signal)),
+      hasFolders && field('Objects deleted since', since, 'Leave this empty to undo the last deletion in each folder.')],
+    count,
     confirm: 'Restore',
   })
   if (!isConfirmed) return false
   if (hasFolders) tell('Restoring the objects. Keep the console open until this is done.')
-  await restoreEach(found(), ({ key, version, marker }) => {
-    if (!version) throw new Error('No version of the deleted object is left.')
-    return restoreVersion(bucket, key, version, marker)
+  await restoreEach(wanted(), ({ key, version_id, marker_id }) => {
+    if (!version_id) throw new Error('No version of the deleted object is left.')
+    return restoreVersion(bucket, key, version_id, marker_id)
   })
   return true
 }

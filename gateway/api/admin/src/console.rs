@@ -6,6 +6,7 @@
 //!                     ├─ open       an object by a presigned URL, in a document without an origin
 //!                     └─ own page? ─┬─ sign_in ── provider     an access key, or an identity provider
 //!                                   ├─ status                  the report of `cairn status`
+//!                                   ├─ deletions               what `cairn undo` would restore
 //!                                   ├─ links                   presigned URLs
 //!                                   ├─ service_accounts        the operations of `mc admin accesskey`
 //!                                   └─ forward ── S3 and /v1, signed with the credentials of the session
@@ -22,6 +23,7 @@
 //! this gateway, which takes the way of all others: the same checks, limits, metrics and audit log apply.
 
 mod archive;
+mod deletions;
 mod forward;
 mod links;
 mod pages;
@@ -185,6 +187,7 @@ impl Console {
             (&Method::POST, sign_in::PATH) => sign_in::begin(self, gateway, visit, request).await,
             (&Method::DELETE, sign_in::PATH) => Ok(sign_in::end(gateway, visit).await),
             (&Method::POST, archive::COUNT) => archive::count(gateway, visit, request).await,
+            (&Method::POST, deletions::PATH) => deletions::find(gateway, visit, request).await,
             (&Method::POST, links::PATH) => links::create(self, gateway, visit, request).await,
             (_, service_accounts::PATH) => service_accounts::send(gateway, visit, request).await,
             _ => match forward::target(request.uri()) {
@@ -202,6 +205,7 @@ impl Console {
 fn is_own_segment(segment: &str) -> bool {
     let routes = [
         archive::PATH,
+        deletions::PATH,
         forward::JSON_API,
         forward::S3,
         links::OPEN,

@@ -57,6 +57,21 @@ impl VersionId {
             Self::Id(version) => Some(Timestamp::from_millis(version.timed()?.time_ms)),
         }
     }
+
+    /// Adds the milliseconds to a `Last-Modified`, if the version with this ID was committed in that second.
+    #[must_use]
+    pub fn with_fraction(last_modified: Timestamp, id: Option<&str>) -> Timestamp {
+        match id.and_then(|id| Self::parse(id).ok()?.commit_time()) {
+            Some(time) if time.whole_second() == last_modified => time,
+            Some(_) | None => last_modified,
+        }
+    }
+
+    /// Like [`VersionId::with_fraction`], from a time in RFC 3339 to milliseconds.
+    #[must_use]
+    pub fn written_ms(last_modified: &str, id: Option<&str>) -> Option<u64> {
+        Some(Self::with_fraction(Timestamp::from_rfc3339(last_modified)?, id).millis())
+    }
 }
 
 impl fmt::Display for VersionId {

@@ -111,11 +111,11 @@ pub(super) async fn get(
     gateway: &OwnGateway,
     credentials: &Credentials,
     client: cairn_requests::Client,
-    path: &'static str,
+    target: &Uri,
 ) -> Result<Response<Body>, JsonError> {
     let mut request = Request::new(Body::empty());
     request.extensions_mut().insert(client);
-    send(gateway, credentials, request, &Uri::from_static(path)).await
+    send(gateway, credentials, request, target).await
 }
 
 /// Returns the text of a response of this gateway, which is short.
@@ -125,6 +125,20 @@ pub(super) async fn get(
 pub(super) async fn text(response: Response<Body>) -> Result<Bytes, JsonError> {
     let body = axum::body::to_bytes(response.into_body(), limits::CONSOLE_DOCUMENT_LEN_MAX).await;
     body.map_err(|_| S3Error::new(Code::InternalError).into())
+}
+
+/// Reads a JSON response of this gateway. Its route limits its length.
+///
+/// # Errors
+/// `InternalError` for another document, which is a bug.
+pub(super) async fn document<T: serde::de::DeserializeOwned>(
+    response: Response<Body>,
+) -> Result<T, S3Error> {
+    let text = axum::body::to_bytes(response.into_body(), usize::MAX).await;
+    let document = text
+        .ok()
+        .and_then(|text| serde_json::from_slice(&text).ok());
+    document.ok_or_else(|| S3Error::new(Code::InternalError))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use cairn_requests::json::{self, JsonError};
 use cairn_requests::trail::{self, SignIn};
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{S3Error, Timestamp};
-use http::{Request, Response, StatusCode};
+use http::{Request, Response, StatusCode, Uri};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -72,7 +72,7 @@ pub(super) async fn show(
     let may_keep = renewed.is_ok();
     let session = renewed.ok().flatten().unwrap_or(session);
     let signer = credentials(gateway, session.clone());
-    let asked = forward::get(gateway, &signer, visit.client, CALLER).await?;
+    let asked = forward::get(gateway, &signer, visit.client, &Uri::from_static(CALLER)).await?;
     let status = asked.status();
     if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
         return Ok(asked);
@@ -104,7 +104,13 @@ pub(super) async fn begin(
         Ok(login) => password::credentials(gateway, visit, &login).await?,
         Err(_) => typed_keys(gateway, &document)?,
     };
-    let asked = forward::get(gateway, &credentials, visit.client, CALLER).await?;
+    let asked = forward::get(
+        gateway,
+        &credentials,
+        visit.client,
+        &Uri::from_static(CALLER),
+    )
+    .await?;
     if asked.status() != StatusCode::OK {
         return Ok(asked);
     }

@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::forward;
+use super::forward::{self, document};
 use super::visit::Visit;
 use crate::OwnGateway;
 
@@ -66,7 +66,10 @@ pub(super) async fn show(
     };
     if depth != StatusDepth::Health && report.may_have_details() {
         let signer = super::credentials(gateway, visit).await?;
-        let get = |path| forward::get(gateway, &signer, visit.client, path);
+        let signer = &signer;
+        let get = |path| async move {
+            forward::get(gateway, signer, visit.client, &Uri::from_static(path)).await
+        };
         let response = get(routes::Status::DECLARATION.path).await?;
         if response.status() != StatusCode::OK {
             return Ok(response);
@@ -118,13 +121,4 @@ async fn part<T: DeserializeOwned>(
     let refusal: Value = document(response).await?;
     let message = refusal.pointer("/error/message").and_then(Value::as_str);
     Ok(Err(unread(message.unwrap_or_default().to_owned())))
-}
-
-/// Reads a response of this gateway. The size of the cluster bounds its length.
-async fn document<T: DeserializeOwned>(response: Response<Body>) -> Result<T, S3Error> {
-    let text = axum::body::to_bytes(response.into_body(), usize::MAX).await;
-    let document = text
-        .ok()
-        .and_then(|text| serde_json::from_slice(&text).ok());
-    document.ok_or_else(|| S3Error::new(Code::InternalError))
 }
