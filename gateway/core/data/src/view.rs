@@ -483,7 +483,7 @@ impl Views {
         Ok(view.feature_level >= level)
     }
 
-    /// Requires a feature level. `what` needs it, and `refused` is not possible before.
+    /// Requires a feature level. `what` needs it, and the clause `refused` says what happens until then.
     ///
     /// # Errors
     /// `NotImplemented` that names the level, and `ServiceUnavailable`.
@@ -497,10 +497,11 @@ impl Views {
         if self.has_level(level).await? {
             Ok(())
         } else {
-            Err(S3Error::not_implemented(format!(
+            let message = format!(
                 "{what} need feature level {level}. The cluster reaches it about 30 seconds after all of its metadata \
-                 nodes and gateways run this release. Until then {refused}"
-            )))
+                 nodes and gateways run this release. Until then, {refused}."
+            );
+            Err(S3Error::because(Code::NotImplemented, message))
         }
     }
 

@@ -120,7 +120,7 @@ impl Service {
     pub(crate) async fn require_exact_past(&self) -> Result<(), S3Error> {
         let (views, what) = (&self.path.views, "Complete reads of the past");
         let refused = "the store cannot tell whether versions are missing. To use the versions that are left, read the bucket \
-                       with --allow-incomplete, a library's allow_incomplete, or the header x-cairn-allow-incomplete: true.";
+                       with --allow-incomplete, a library's allow_incomplete, or the header x-cairn-allow-incomplete: true";
         views
             .require_level(LEVEL_OF_SAFE_DEFAULTS, what, refused)
             .await

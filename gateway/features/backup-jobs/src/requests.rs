@@ -209,7 +209,7 @@ impl Backups {
         self.check_options(options).await?;
         if new.verify_percent == Some(0) {
             // An older gateway would take 0 for a share.
-            let (what, refused) = ("Schedules without verification", "this request");
+            let (what, refused) = ("Schedules without verification", "this request is refused");
             let views = &self.service.path.views;
             views
                 .require_level(LEVEL_OF_SAFE_DEFAULTS, what, refused)

@@ -96,11 +96,7 @@ impl Exchange {
         let what = "Listing and revoking site tokens";
         let views = &self.service.path.views;
         views
-            .require_level(
-                LEVEL_OF_SAFE_DEFAULTS,
-                what,
-                "a token is valid for an hour.",
-            )
+            .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "a token is valid for an hour")
             .await?;
         let describe = |stored: StoredDocument<UnusedToken>| ListedToken {
             id: stored.document.id,

@@ -243,6 +243,7 @@ async fn during_an_upgrade_a_read_must_allow_an_incomplete_past() {
         let refused = at(&site, &time, Method::GET, target).await;
         assert_eq!(refused.status, 501, "{target}");
         assert!(refused.text().contains("--allow-incomplete"), "{target}");
+        assert!(!refused.text().contains("not implemented"), "{target}");
         let got = site.call_with(Method::GET, target, &allowed, "").await;
         assert_eq!(got.status, 200, "{target}: {}", got.text());
     }

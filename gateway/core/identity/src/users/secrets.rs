@@ -161,7 +161,7 @@ impl Identities {
         if keys.session_token().or(keys.access_key()).is_some() {
             let what = "Session tokens for other stores, and new keys for a job,";
             self.views
-                .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "this request")
+                .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "this request is refused")
                 .await?;
         }
         let sealed = self.seal(wire::User {

@@ -158,7 +158,7 @@ impl Service {
         let (views, metadata) = (&self.path.views, &self.path.metadata);
         let what = "Rotations of the master key";
         views
-            .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "this request")
+            .require_level(LEVEL_OF_SAFE_DEFAULTS, what, "this request is refused")
             .await?;
         let sites = metadata.sites(wire::GetSites {}).await;
         check_sites(&sites.map_err(S3Error::from)?)?;
