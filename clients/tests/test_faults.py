@@ -106,6 +106,8 @@ def test_a_stalled_or_refused_request_is_repeated(client, proxy, bucket, order):
 @pytest.mark.skipif(not IS_LONG, reason="it waits for five timeouts in each client")
 def test_a_chunk_that_always_stalls_is_read_through_s3(client, proxy, s3, bucket, order):
     s3.put_object(Bucket=bucket, Key="file", Body=(content := noise(bucket, MIB)))
+    # Only a download that has something to compare with uses the chunks.
+    order["path"].write_bytes(b"old")
     proxy.after = lambda exchange: is_chunk(exchange) and exchange.stall()
     client("download", **order, timeout=1)
     assert order["path"].read_bytes() == content

@@ -208,7 +208,7 @@ impl<'a> Download<'a> {
         }
         let renamed = file
             .sync_all()
-            .and_then(|()| std::fs::rename(&path, target));
+            .and_then(|()| files::publish(&file, &path, target));
         renamed.map_err(&failed).inspect_err(discard)?;
         Ok(EqualFile::new(
             &file.metadata().map_err(failed)?,

@@ -3,7 +3,7 @@
 use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek as _};
 use std::num::NonZeroU64;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use cairn_digest::Sha256;
@@ -37,6 +37,17 @@ pub(crate) fn write_behind(file: &File, offset: u64, bytes: &[u8]) -> io::Result
         Advice::DontNeed,
     );
     Ok(())
+}
+
+/// Gives a partial file the name of its target. A concurrent download of the same object shares the file, and may have
+/// renamed it already.
+pub(crate) fn publish(file: &File, partial: &Path, target: &Path) -> io::Result<()> {
+    let inode = |found: Metadata| (found.dev(), found.ino());
+    let own = file.metadata().map(inode)?;
+    match std::fs::rename(partial, target) {
+        Err(_) if target.metadata().map(inode).is_ok_and(|other| other == own) => Ok(()),
+        renamed => renamed,
+    }
 }
 
 pub(crate) fn name(path: &Path) -> Result<&str> {
@@ -153,5 +164,17 @@ mod tests {
             inside(Path::new("to"), "a/..b").unwrap(),
             Path::new("to/a/..b")
         );
+    }
+
+    #[test]
+    fn a_download_succeeds_if_a_concurrent_download_has_renamed_their_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let [partial, target] = ["partial", "target"].map(|name| dir.path().join(name));
+        let file = File::create(&partial).unwrap();
+        publish(&file, &partial, &target).unwrap();
+        publish(&file, &partial, &target).unwrap();
+        let removed = File::create(&partial).unwrap();
+        std::fs::remove_file(&partial).unwrap();
+        publish(&removed, &partial, &target).unwrap_err();
     }
 }
