@@ -466,6 +466,8 @@ fn check_public_folder(session: &Session<'_>) {
     submit_dialog(browser);
     browser.find("//p[not(@hidden)][contains(., 'Unsaved changes')]");
     browser.press("Save");
+    browser.find("//dialog[contains(., 'Everybody, including anonymous users')]");
+    submit_dialog(browser);
     browser.find("//*[@role='status'][contains(., 'Policy: saved')]");
     for (key, status) in [("backups/public/a", 200), ("backups/public-old/a", 403)] {
         must_put(client, key, b"text");

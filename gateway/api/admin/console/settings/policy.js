@@ -59,6 +59,20 @@ const accessNote = (report) => h('div', { class: report.access === 'private' ? '
   report.grants.map(({ description }) => h('p', {}, description)),
   report.restricted && h('p', {}, 'RestrictPublicBuckets is set, so a public policy gives no access to anonymous clients or other accounts.'))
 
+// Asks about new statements for everybody. Only the server can tell what such a statement opens, once it is saved.
+const warning = (document, stored) => {
+  const known = new Set(stored ? statements(JSON.parse(stored)).map((statement) => JSON.stringify(statement)) : [])
+  let added
+  try {
+    added = statements(JSON.parse(document)).filter((statement) => !known.has(JSON.stringify(statement))).map(explain)
+  } catch {
+    // The server says what is wrong with the document.
+    return ''
+  }
+  const open = added.filter(({ allows, who }) => allows && who?.includes('everybody'))
+  return open.map(({ what, where }) => `Everybody, including anonymous users, is allowed to ${what}: ${where}.`).join(' ')
+}
+
 export default {
   name: 'policy',
   title: 'Policy',
@@ -72,6 +86,7 @@ export default {
     return found ? JSON.stringify(await found.json(), null, 2) : ''
   },
   save: (bucket, document) => store(bucket, { policy: true }, document),
+  warning,
   remove: (bucket) => s3('DELETE', bucket, '', { query: { policy: true } }),
   parse: (document) => (document.trim() ? parsePolicy(document) : { Version: '2012-10-17', Statement: [] }),
   form: (policy, { bucket, isStored, canWrite }) => {
