@@ -50,7 +50,7 @@ pub enum FaultKind {
     SlowPeer,
     /// A move from another store is blocked.
     Import,
-    /// The settings of this process have keys that the cluster ignores.
+    /// The settings of this process have keys that the cluster ignores, or that a data disk reveals.
     Credentials,
 }
 

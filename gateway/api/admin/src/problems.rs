@@ -315,7 +315,7 @@ impl NamedCluster<'_> {
             ClusterFaultKind::Ldap => "LDAP directory unusable",
             ClusterFaultKind::OpenId => "Identity provider unusable",
             ClusterFaultKind::Import => "Import incomplete",
-            ClusterFaultKind::Credentials => "Keys without effect",
+            ClusterFaultKind::Credentials => "Unsafe or ignored keys",
             ClusterFaultKind::Unrecognized(_) => "Faulty part",
         };
         let reporter = self
