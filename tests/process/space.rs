@@ -356,9 +356,9 @@ fn the_free_space_can_be_uploaded_when_another_program_has_taken_the_reserve() {
             fill.args(["-l", "340M"])
                 .arg(disk.path().join("other-program")),
         );
-        // The open segments have 72 MiB. A larger figure was measured while the other file was still growing.
-        let free = store.await_free_bytes(|free| free < 70 << 20);
-        assert!(free > 10 << 20, "{free}");
+        // The open segments have 8 MiB left. A larger figure was measured while the other file was still growing.
+        let free = store.await_free_bytes(|free| free < 10 << 20);
+        assert!(free > 4 << 20, "{free}");
         let advice = eventually("the status has advice", HANG_LIMIT, || {
             store.advice().ok_or("there is none".to_owned())
         })

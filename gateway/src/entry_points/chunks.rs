@@ -37,8 +37,9 @@ pub(super) async fn list(cell: &Cell<'_>) -> Outcome {
 /// The source is the sibling of the target, and the response names only an object that the caller may read.
 pub(super) async fn find_sibling(cell: &Cell<'_>) -> Outcome {
     let target = format!("/cas/objects{}?sibling=1", cell.target_path());
+    let headers = [("x-cairn-base", cell.target_path())];
     shows(
-        &cell.send(Method::GET, &target, &[], "").await?,
+        &cell.send(Method::GET, &target, &headers, "").await?,
         "from/file",
     )
 }
