@@ -137,6 +137,7 @@ fn mc_admin_manages_users_groups_policies_and_quotas() {
 }
 
 #[test]
+#[ignore = "long: many calls of mc; users_manage_their_own_service_accounts covers its commands"]
 fn access_keys_of_a_user_follow_it() {
     let site = Site::new(1);
     let server = site.start();

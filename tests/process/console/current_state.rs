@@ -273,6 +273,7 @@ fn check_place_is_kept(browser: &Browser) {
 }
 
 #[test]
+#[ignore = "long: a browser and three servers; pages_agree_with_the_commands_and_say_when_their_server_is_gone covers the rule"]
 fn an_administrator_sees_a_dead_machine_and_the_diagnosis_without_a_quorum() {
     let Some(browser) = Browser::start() else {
         return;

@@ -62,6 +62,7 @@ fn forward(socket: TcpStream, config: Arc<ServerConfig>, upstream: &str) -> Opti
 }
 
 #[test]
+#[ignore = "long: a browser and a proxy; the unit tests of the gateway cover links"]
 fn a_share_link_from_behind_a_tls_proxy_works_without_a_session() {
     let Some(browser) = Browser::start() else {
         return;

@@ -73,6 +73,7 @@ fn a_server_finds_the_shards_in_later_directories_although_an_old_one_was_remove
 }
 
 #[test]
+#[ignore = "long: a_server_finds_the_shards_in_later_directories_although_an_old_one_was_removed covers the search"]
 fn directories_that_are_named_after_the_end_of_the_freeze_bring_their_shards_back() {
     let mut site = Site::new(ALL);
     let (objects, server) = grow(&mut site, fill);
