@@ -89,10 +89,18 @@ func (d download) replace(etag string, size int64, fill func(*os.File) error) er
 		}
 	}
 	d.takeOver(file)
+	written, err := file.Stat()
+	if err != nil {
+		return err
+	}
 	if err := file.Close(); err != nil {
 		return err
 	}
 	if err = os.Rename(path, d.target); err != nil {
+		// A concurrent download of the same object shares the file, and may have renamed it already.
+		if found, _ := os.Stat(d.target); found != nil && os.SameFile(written, found) {
+			return nil
+		}
 		_ = os.Remove(path)
 	}
 	return err

@@ -128,6 +128,26 @@ def test_damaged_bytes_never_reach_the_file(client, proxy, s3, bucket, order):
     assert order["path"].read_bytes() == content
 
 
+def test_concurrent_downloads_to_one_file_both_succeed(client, proxy, s3, bucket, order):
+    s3.put_object(Bucket=bucket, Key="file", Body=(content := noise(bucket, 2 * MIB)))
+    reached, overtaken = threading.Event(), threading.Event()
+
+    def hold_first(_):
+        if not reached.is_set() and any(order["path"].parent.glob(".cairn-*.partial")):
+            reached.set()
+            overtaken.wait()
+
+    proxy.after, first = hold_first, client.start("download", **order)
+    try:
+        assert reached.wait(120)
+        client("download", **order)
+    finally:
+        overtaken.set()
+        _, errors = client.finish(first)
+    assert first.returncode == 0, errors
+    assert order["path"].read_bytes() == content and list(order["path"].parent.iterdir()) == [order["path"]]
+
+
 def test_a_chunk_that_is_gone_at_the_commit_is_uploaded(client, proxy, bucket, stored, order):
     none = json.dumps({"missing": []}).encode()
     proxy.before = lambda exchange: exchange.path == "/cas/missing" and exchange.reply(200, none)

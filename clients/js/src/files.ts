@@ -100,7 +100,9 @@ export async function replaceFile(
   const [old, isResumed] = [await statIfAny(target), (await statIfAny(path)) !== undefined];
   // The owner has to be able to resume.
   const file = await open(path, constants.O_RDWR | constants.O_CREAT, old ? (old.mode & 0o777) | 0o600 : 0o666);
+  let written: Stats;
   try {
+    written = await file.stat();
     await file.truncate(size);
     await fill({
       size,
@@ -119,6 +121,9 @@ export async function replaceFile(
   try {
     await rename(path, target);
   } catch (error) {
+    // A concurrent download may have renamed the shared file already.
+    const found = await statIfAny(target);
+    if (found?.dev === written.dev && found.ino === written.ino) return;
     await rm(path, { force: true });
     throw error;
   }

@@ -153,14 +153,17 @@ class Download:
             file.truncate(size)
             yield (new := Shared(file))
             new.flush()
-        if mode is not None:
-            path.chmod(mode)
-        self._take_over(path)
+            written = os.fstat(file.fileno())
         try:
+            if mode is not None:
+                path.chmod(mode)
+            self._take_over(path)
             path.replace(self._target)
         except OSError:
-            path.unlink(missing_ok=True)
-            raise
+            # A concurrent download of the same object shares the file, and may have renamed it already.
+            if not (self._target.exists() and os.path.samestat(written, self._target.stat())):
+                path.unlink(missing_ok=True)
+                raise
 
     def _in_chunks(self, etag: str, listing: Listing) -> None:
         groups, is_resumed = _by_chunk(listing), partial(self._target, etag).exists()
