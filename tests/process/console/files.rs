@@ -228,10 +228,35 @@ fn objects_are_restored_copied_moved_and_edited() {
     open_list(&browser, &console, "bucket=photos");
     check_panel(&browser, client);
     open_list(&browser, &console, "bucket=photos");
+    check_changed_versioning(&browser, client);
+    open_list(&browser, &console, "bucket=photos");
     browser.press("Sign out");
     see(&browser, "You have signed out.");
     check_typed_folder(&browser, &server, &console);
     server.stop();
+}
+
+/// Checks that nothing is deleted if the promise of the dialog no longer holds.
+fn check_changed_versioning(browser: &Browser, client: &Client) {
+    let set = |status: &str| {
+        let document = super::ENABLED.replace("Enabled", status);
+        send(
+            client,
+            &Call::new("PUT", "photos")
+                .query("versioning", "")
+                .body(document),
+        );
+    };
+    choose(browser, &["readme.md"]);
+    browser.press("Delete");
+    see(browser, "deleted objects can be restored");
+    find_count(browser, "1 object will be deleted");
+    set("Suspended");
+    submit_dialog(browser);
+    see(browser, "so nothing was deleted");
+    see(browser, "may be lost permanently");
+    assert_eq!(text(client, "photos/readme.md"), "readme.md");
+    set("Enabled");
 }
 
 /// Checks that the panel follows the current object, and that its forms keep what they were not asked to change.

@@ -132,7 +132,7 @@ export const deleteObjects = async (bucket, items, { session, may, changed }) =>
   const what = [objects.length && plural(objects.length, 'object'), folders.length && plural(folders.length, 'folder')]
   const [first] = items
   const named = items.length === 1 ? first.folder ?? first.key : what.filter(Boolean).join(' and ')
-  const explained = await consequence(bucket, may)
+  let explained = await consequence(bucket, may)
   const canDeleteVersions = may.has('s3:DeleteObjectVersion') && may.has('s3:ListBucketVersions')
   const forGood = canDeleteVersions && check('Also delete all versions', { name: 'versions' })
   const meaning = h('p')
@@ -143,6 +143,13 @@ export const deleteObjects = async (bucket, items, { session, may, changed }) =>
   if (forGood) forGood.addEventListener('change', draw)
   draw()
   const submit = async () => {
+    // The user may rely on a restore that is no longer possible.
+    const current = await consequence(bucket, may)
+    if (current !== explained) {
+      explained = current
+      draw()
+      throw new Error('The versioning of the bucket has changed, so nothing was deleted. Read the note above, and confirm again.')
+    }
     const deletion = new Deletion(bucket, isForGood())
     await deletion.finish(deletion.deleteObjects(objects))
     return deletion

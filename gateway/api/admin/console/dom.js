@@ -174,6 +174,12 @@ export const fail = (error) => {
   tell(error?.message || String(error), 'bad')
 }
 
+// Names the button that closes a dialog. It must not read like the button that confirms.
+const dismissal = (confirm) => {
+  if (!confirm) return 'Close'
+  return confirm.startsWith('Cancel') ? 'Back' : 'Cancel'
+}
+
 // Opens a dialog. `submit` runs when the user confirms, and the dialog stays open if it fails. Resolves to the result of
 // `submit`, or to undefined if the user cancels. A dialog that `isFinal` shows something for the last time, and ignores Escape.
 export const ask = ({ title, content = [], confirm = 'Save', danger = false, wide = false, isFinal = false, submit = () => true }) =>
@@ -185,7 +191,7 @@ export const ask = ({ title, content = [], confirm = 'Save', danger = false, wid
     const id = `dialog-${++counter}`
     const form = h('form', {}, h('h2', { id }, title), content, trouble,
       h('div', { class: 'actions' },
-        h('button', { type: 'button', onclick: () => dialog.close() }, confirm ? 'Cancel' : 'Close'), confirm && main))
+        h('button', { type: 'button', onclick: () => dialog.close() }, dismissal(confirm)), confirm && main))
     const dialog = h('dialog', { class: wide ? 'wide' : undefined, 'aria-labelledby': id, closedby: isFinal && 'none' }, form)
     // Safari does not know `closedby`.
     if (isFinal) dialog.addEventListener('keydown', (event) => event.key === 'Escape' && event.preventDefault())

@@ -102,7 +102,7 @@ export const open = async ({ main, session, signal }) => {
       (job.failures > 0 || job.kept > 0) && button('Report', () => failures(job), { kind: 'plain' }),
       maySteer && (job.status === 'paused' || job.status === 'failed') && button('Resume', () => steer(job, 'resume'), { kind: 'plain' }),
       canPause && button('Pause', () => steer(job, 'pause'), { kind: 'plain' }),
-      isOpen && job.submitter && button('Cancel', () => sure(`Cancel ${job.name}?`, 'Completed work is not undone.', 'Stop the job for good', () => steer(job, 'cancel')), { kind: 'plain danger' }))
+      isOpen && job.submitter && button('Cancel', () => sure(`Cancel ${job.name}?`, 'Completed work is not undone.', 'Cancel the job', () => steer(job, 'cancel')), { kind: 'plain danger' }))
   }
   const columns = [
     ['Job', (job) => [button(job.name, () => details(job), { kind: 'link' }), h('div', { class: 'quiet small' }, job.kind)], 'name'],

@@ -60,7 +60,7 @@ const row = (rule) => {
 export default section({
   name: 'cors',
   title: 'CORS',
-  about: 'Web pages from other origins can access the bucket only if a rule allows it.',
+  about: 'Controls which web pages from other origins can access the bucket.',
   read: 's3:GetBucketCORS',
   write: 's3:PutBucketCORS',
   query: 'cors',
@@ -69,7 +69,7 @@ export default section({
   source,
   form: (models) => {
     const create = () => ({ id: '', origins: [], methods: ['GET'], headers: [], exposed: [] })
-    const form = rules({ models, create, row, title: 'Rule', add: 'Add a rule', none: 'There are no rules. Web pages from other origins cannot access the bucket.' })
+    const form = rules({ models, create, row, title: 'Rule', add: 'Add a rule', none: 'There are no rules, so only the origins that the operator allows for the whole store can access the bucket.' })
     return { element: form.element, source: () => source(form.read()) }
   },
 })

@@ -70,7 +70,7 @@ const warning = (document, stored) => {
     return ''
   }
   const open = added.filter(({ allows, who }) => allows && who?.includes('everybody'))
-  return open.map(({ what, where }) => `Everybody, including anonymous users, is allowed to ${what}: ${where}.`).join(' ')
+  return open.map(({ what, where, when }) => `Everybody, including anonymous users, is allowed to ${what}: ${where}${when ? `, if ${when}` : ''}.`).join(' ')
 }
 
 export default {
