@@ -239,7 +239,7 @@ fn objects_are_restored_copied_moved_and_edited() {
 /// Checks that nothing is deleted if the promise of the dialog no longer holds.
 fn check_changed_versioning(browser: &Browser, client: &Client) {
     let set = |status: &str| {
-        let document = super::ENABLED.replace("Enabled", status);
+        let document = ENABLED.replace("Enabled", status);
         send(
             client,
             &Call::new("PUT", "photos")
