@@ -397,7 +397,7 @@ fn tab_and_the_arrow_keys_change_nothing_on_any_page() {
         }
         for page in pages.iter().rev() {
             session.open(page);
-            browser.find("//main[.//table or .//fieldset or .//li[not(parent::ol)] or .//select or .//*[@class='empty' or @role='option']]");
+            browser.find("//main[.//table or .//fieldset or .//li[not(parent::ol)] or .//select or .//*[@class='empty' or @role='option'] or contains(., 'is not set up')]");
             browser.run("document.querySelector('main').focus()", &json!([]));
             session.walk();
             assert_eq!(session.writes(), json!([]), "{page}");

@@ -94,7 +94,8 @@ fn a_removed_permission_is_neither_shown_as_saved_nor_discarded_silently() {
     browser.find("//dialog[contains(., 'Discard the unsaved changes?')]");
     browser.press("Cancel");
     browser.press("Save");
-    browser.find("//p[contains(., 'Only the owning account')]");
+    browser.find("//p[.='The bucket has no policy.']");
+    browser.find("//p[contains(., 'Anonymous requests are refused')]");
     browser.click("//nav[@class='sections']/a[.='Tags']");
     browser.find("//h2[.='Tags']");
 
