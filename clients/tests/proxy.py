@@ -29,7 +29,8 @@ class Exchange(BaseHTTPRequestHandler):
             self.server.bytes += len(self.body) + len(self.answer) + len(f"{self.path}{self.headers}{self.fields}")
         self.server.after(self)
         self.begin()
-        self.wfile.write(self.answer)
+        if self.command != "HEAD":
+            self.wfile.write(self.answer)
 
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = forward
 
