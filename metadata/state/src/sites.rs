@@ -13,6 +13,7 @@ mod conflicts;
 mod denials;
 mod encoding;
 mod forgotten;
+mod forks;
 mod grants;
 mod histories;
 mod holds;

@@ -224,7 +224,8 @@ impl BucketAccess {
             return Ok(());
         }
         let message = format!(
-            "The bucket is a fork that is still being filled. Wait for the job {job}, or cancel it to use what has arrived. If there is no such job, delete the bucket and fork again."
+            "The bucket is a fork that is still being filled. Wait for the job {job}, or cancel it to use what has arrived. The job runs at the site that created the fork. If no site has that job any more, complete the fork with: cairn admin job submit copy s3://SNAPSHOT-ALIAS s3://{} --keep-existing --name {job}",
+            self.bucket().name
         );
         Err(S3Error::because(Code::ServiceUnavailable, message))
     }

@@ -94,6 +94,7 @@ fn pieces(row: Row) -> Vec<Row> {
                 CREATION,
                 BucketPart::ObjectLock as u32,
                 BucketPart::Versioning as u32,
+                BucketPart::Fork as u32,
             ]
             .contains(&one.kind)
     });

@@ -10,7 +10,9 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
-use cairn_wire::metadata::{Job, JobPage, JobState, Refusal, Reply, SteerJob, StepJob, SubmitJob};
+use cairn_wire::metadata::{
+    ForkProgress, Job, JobPage, JobState, Refusal, Reply, SteerJob, StepJob, SubmitJob,
+};
 
 use super::{
     ApplyError, Context, Stop, Transaction, bucket_snapshots, malformed, refuse, reply_with,
@@ -19,6 +21,7 @@ use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
 use crate::keyspace::job::{JobKey, JobPageKey, JobPageRow};
 use crate::keyspace::session::SessionKey;
+use crate::sites::hooks::{self, BucketEvent};
 
 /// Whether an open session holds a job.
 fn is_held(txn: &Transaction<'_>, job: &Job) -> Result<bool, ApplyError> {
@@ -183,7 +186,7 @@ pub(super) fn step(
     job.changed_ms = context.now_ms;
     txn.put(&key, &job);
     bucket_snapshots::release(txn, &job)?;
-    update_fork(txn, &job)?;
+    update_fork(txn, context, &job)?;
     Ok(reply_with(
         u64::from(holds) + u64::from(holds && is_interrupted),
     ))
@@ -191,7 +194,7 @@ pub(super) fn step(
 
 /// Makes a fork name its job for as long as the job is open. Every request reads the row of its bucket, so gateways need
 /// no other query. A failed job can be resumed.
-fn update_fork(txn: &mut Transaction<'_>, job: &Job) -> Result<(), Stop> {
+fn update_fork(txn: &mut Transaction<'_>, context: &Context, job: &Job) -> Result<(), Stop> {
     let name = if job.ended_ms == 0 {
         job.name.as_str()
     } else {
@@ -199,6 +202,11 @@ fn update_fork(txn: &mut Transaction<'_>, job: &Job) -> Result<(), Stop> {
     };
     let key = BucketKey(job.fork_bucket);
     if let Some(mut bucket) = txn.get(&key)?.filter(|bucket| bucket.fork_job != name) {
+        let fork = ForkProgress {
+            job: job.name.clone(),
+            has_ended: job.ended_ms != 0,
+        };
+        hooks::on_bucket(txn, context, BucketEvent::ChangingFork(&bucket, fork))?;
         name.clone_into(&mut bucket.fork_job);
         txn.put(&key, &bucket);
     }
@@ -263,6 +271,6 @@ pub(super) fn steer(
     job.changed_ms = context.now_ms;
     txn.put(&key, &job);
     bucket_snapshots::release(txn, &job)?;
-    update_fork(txn, &job)?;
+    update_fork(txn, context, &job)?;
     Ok(Reply::default())
 }

@@ -140,7 +140,7 @@ pub(crate) fn revise(
     let position = txn.next_version();
     let stamp = stamps::stored(context.has_stamps().then_some(position));
     match part {
-        BucketPart::None => {}
+        BucketPart::None | BucketPart::Fork => {}
         BucketPart::Versioning => bucket.versioning_stamp = stamp,
         BucketPart::ObjectLock => bucket.lock_stamp = stamp,
         BucketPart::SiteOptions => bucket.site_options.get_or_insert_default().stamp = stamp,

@@ -6,16 +6,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::settings::{ACCESS, CREATION, private};
 use cairn_sites::{Progress, Row as _, SiteVectors, Stamp, Stamped};
 use cairn_wire::metadata::{
-    Bucket, BucketPart, ChangeEvent, ChangeRecord, ConflictPolicy, PutSiteOptions, Refusal, Reply,
-    RestrictionKind, SharedBucket, SharedSetting, SiteRestriction, Versioning,
+    Bucket, BucketPart, ChangeEvent, ChangeRecord, ConflictPolicy, ForkProgress, PutSiteOptions,
+    Refusal, Reply, RestrictionKind, SharedBucket, SharedSetting, SiteRestriction, Versioning,
 };
 use prost::Message as _;
 
 use super::encoding::{optional_stamp, stamp, stamp_bytes, timed};
+use super::forks::{self, FORK};
 use super::names::{self, find as local};
 use super::versioning::{self, VERSIONING};
 use super::{Source, access, local_buckets, progress, restrictions, tombstones, uniting};
@@ -45,6 +47,7 @@ pub(crate) fn read(txn: &Transaction<'_>, key: &SharedBucketKey) -> Result<Optio
     if is_from_before {
         shared.set(shared.exists.stamp, CREATION, creation(&bucket));
         versioning::begin(&mut shared, Stamp::default(), &bucket);
+        forks::begin(txn, &mut shared, Stamp::default(), &bucket)?;
     }
     if bucket.object_lock {
         let lock = Bucket {
@@ -147,7 +150,7 @@ fn put(
     bucket.seen = uniting::seen(txn, key)?;
     bucket
         .settings
-        .retain(|setting| !has_rows || [CREATION, VERSIONING].contains(&setting.kind));
+        .retain(|setting| !has_rows || [CREATION, VERSIONING, FORK].contains(&setting.kind));
     let row = SharedBucketRow {
         bucket: Some(bucket),
         position: stamps::stored(Some(position)),
@@ -175,6 +178,7 @@ pub(crate) fn note_creation(
     let mut shared = Shared::create(timed(position), earlier.as_ref(), &exchange.progress);
     shared.set(timed(position), CREATION, creation(bucket));
     versioning::begin(&mut shared, timed(position), bucket);
+    forks::begin(txn, &mut shared, timed(position), bucket)?;
     bucket.lock_stamp = stamps::stored(bucket.object_lock.then_some(position));
     put(txn, &key, &shared, true, position)
 }
@@ -215,6 +219,27 @@ pub(crate) fn note_versioning(
             versioning::document(bucket.versioning()),
         );
         versioning::apply(&shared, bucket);
+        put(txn, &key, &shared, true, position)?;
+    }
+    Ok(())
+}
+
+/// Notes that the job of a fork has ended or was resumed.
+pub(crate) fn note_fork(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    bucket: &Bucket,
+    fork: &ForkProgress,
+) -> Result<(), Stop> {
+    let key = SharedBucketKey::of(bucket);
+    if let Some(mut shared) = read(txn, &key)? {
+        let position = txn.next_version();
+        forks::set(txn, &mut shared, timed(position), fork)?;
+        let record = ChangeRecord {
+            setting: FORK,
+            ..changes::of_bucket(ChangeEvent::BucketChanged, bucket)
+        };
+        changes::log_at(txn, context, position, record, None)?;
         put(txn, &key, &shared, true, position)?;
     }
     Ok(())
@@ -330,6 +355,10 @@ fn check_setting(context: &Context, kind: u32, document: &Bytes) -> Result<(), S
         (CREATION | OBJECT_LOCK | SITE_OPTIONS, _) => Bucket::decode(document.clone()).is_ok(),
         (VERSIONING, _) => {
             local_buckets::exist(context) && Bucket::decode(document.clone()).is_ok()
+        }
+        (FORK, _) => {
+            context.has_level(LEVEL_OF_SAFE_DEFAULTS)
+                && ForkProgress::decode(document.clone()).is_ok()
         }
         (_, Ok(kind)) => {
             usize::from(kind) <= limits::BUCKET_SETTINGS_MAX && !LOCAL_SETTINGS.contains(&kind)
@@ -485,7 +514,7 @@ pub(super) fn write(
             if has_missed_removals {
                 history_gaps::note_unknown_past(txn, context, &bucket)?;
             }
-            Ok(())
+            forks::refresh(txn, key)
         }
     }
 }

@@ -16,8 +16,8 @@ use cairn_model::RowVersion;
 use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
-    Bucket, BucketSnapshot, ChangeRecord, DeleteOutcome, Refusal, Reply, Stamps, Tag, User,
-    Versioning,
+    Bucket, BucketSnapshot, ChangeRecord, DeleteOutcome, ForkProgress, Refusal, Reply, Stamps, Tag,
+    User, Versioning,
 };
 
 use super::{
@@ -236,6 +236,8 @@ pub(crate) enum BucketEvent<'a> {
     Creating(&'a mut Bucket, Option<RowVersion>),
     /// The row has another versioning, and is not written yet.
     ChangingVersioning(&'a mut Bucket, RowVersion),
+    /// The job of a fork has ended or was resumed, and the row is not written yet.
+    ChangingFork(&'a Bucket, ForkProgress),
     /// A deletion has passed its checks.
     DeletionAdmitted(&'a Bucket),
     /// The deletion has its stamp, and is about to be logged.
@@ -258,6 +260,9 @@ pub(crate) fn on_bucket(
         }
         BucketEvent::ChangingVersioning(bucket, position) if context.shares(bucket) => {
             buckets::note_versioning(txn, bucket, position)?;
+        }
+        BucketEvent::ChangingFork(bucket, fork) if context.shares(bucket) => {
+            buckets::note_fork(txn, context, bucket, &fork)?;
         }
         BucketEvent::DeletionAdmitted(bucket) if bucket.is_local => {
             local_buckets::release_name(txn, context, &bucket.name)?;

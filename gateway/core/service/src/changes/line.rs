@@ -180,6 +180,7 @@ fn setting_name(number: u32) -> &'static str {
     match BucketPart::try_from(i32::try_from(number).unwrap_or_default()) {
         Ok(BucketPart::Versioning) => "versioning",
         Ok(BucketPart::ObjectLock) => "object-lock",
+        Ok(BucketPart::Fork) => "fork",
         _ => {
             let mut kinds = Kind::ALL.iter();
             let kind = kinds.find(|kind| kind.number() == number);

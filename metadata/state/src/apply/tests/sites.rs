@@ -4,6 +4,7 @@ mod access;
 mod accounts;
 mod bookkeeping;
 mod bucket_snapshots;
+mod forks;
 mod histories;
 mod history_gaps;
 mod joining;

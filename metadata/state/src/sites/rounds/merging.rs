@@ -18,7 +18,7 @@ use crate::keyspace::chunk::ChunkKey;
 use crate::keyspace::round::{QueuedKey, QueuedNameKey, QueuedRow};
 use crate::sites::encoding::vector;
 use crate::sites::progress::{self, Exchange};
-use crate::sites::{self, RowOutcome, Source, buckets, names, owed, urgent};
+use crate::sites::{self, RowOutcome, Source, buckets, forks, names, owed, urgent};
 
 /// The rows that are read at once. A check mostly ends at one of the first.
 const CHECK_STEP: usize = 4;
@@ -168,6 +168,7 @@ impl RoundMerge<'_> {
             if !std::mem::replace(&mut self.round.is_merging, true) {
                 self.exchange.merging.push(listed);
                 progress::store(txn, &self.exchange)?;
+                forks::refresh(txn, &self.queue.key.bucket)?;
             }
             self.store(txn);
             return Ok(Work::Remains);
@@ -189,6 +190,7 @@ impl RoundMerge<'_> {
         }
         progress::store(txn, &exchange)?;
         buckets::keep_if_needed(txn, context, &exchange.progress, &queue.key.bucket)?;
+        forks::refresh(txn, &queue.key.bucket)?;
         if round.followed.is_empty() {
             txn.delete(&queue.key);
             return Ok(Work::Ended);
