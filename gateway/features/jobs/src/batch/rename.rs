@@ -22,7 +22,7 @@ use crate::{Step, Tally, Work};
 pub(super) struct Specification {
     objects: Objects,
     to: Target,
-    /// Whether objects at the new names are replaced.
+    /// Whether objects at the new names are replaced. Objects inside the folder that is being moved never are.
     #[serde(default = "super::copy::yes")]
     overwrite: bool,
 }
@@ -51,13 +51,31 @@ fn new_name(key: &str, from: &str, to: &str) -> Result<Option<ObjectKey>, S3Erro
 }
 
 impl Specification {
+    fn may_replace(&self) -> bool {
+        self.overwrite && !self.to.prefix.starts_with(&self.objects.prefix)
+    }
+
+    /// Skips an object whose new name is taken if the user has asked for that, and otherwise explains the failure.
+    fn explain_taken_name(&self, outcome: Outcome) -> Outcome {
+        match outcome {
+            Outcome::Failed(error) if error.code() != Code::PreconditionFailed => {
+                Outcome::Failed(error)
+            }
+            Outcome::Failed(_) if self.overwrite => Outcome::Failed(invalid(
+                "the new name belongs to another object inside the folder that is being moved. Move or delete that object first",
+            )),
+            Outcome::Failed(_) => Outcome::Skipped,
+            other => other,
+        }
+    }
+
     /// Returns the rename of an item, or what becomes of it instead.
     fn plan(&self, item: &Item) -> Result<CommitOperation, Outcome> {
         let key = new_name(item.key.as_str(), &self.objects.prefix, &self.to.prefix);
         Ok(CommitOperation {
             key: key.map_err(Outcome::Failed)?.ok_or(Outcome::Unrelated)?,
             conditions: ReadConditions {
-                if_none_match: (!self.overwrite).then_some(EtagMatch::Any),
+                if_none_match: (!self.may_replace()).then_some(EtagMatch::Any),
                 ..ReadConditions::default()
             },
             action: CommitAction::Rename(CommitSource::new(item.key.clone())),
@@ -108,7 +126,7 @@ async fn foresee(
         checked => checked?,
     }
     if old.is_some() && only_creates.is_some() {
-        return Ok(Outcome::Skipped);
+        return Err(Code::PreconditionFailed.into());
     }
     // The version under the old name stays.
     if access.bucket().versioning() == Versioning::Enabled {
@@ -199,8 +217,8 @@ async fn create_instead(
 
 fn outcome_of(refusal: S3Error) -> Outcome {
     match refusal.code() {
-        // The new name is taken, or the object was deleted since it was listed.
-        Code::PreconditionFailed | Code::NoSuchKey => Outcome::Skipped,
+        // The object was deleted since it was listed.
+        Code::NoSuchKey => Outcome::Skipped,
         Code::IdempotencyParameterMismatch => {
             let message = "a commit of an interrupted step has arrived late";
             Outcome::Failed(S3Error::because(Code::ServiceUnavailable, message))
@@ -216,7 +234,9 @@ impl Operation for Specification {
         if let Some(dry_run) = batch.work.dry_run {
             let foreseen = items.iter().zip(plans).map(|(item, plan)| async move {
                 match plan {
-                    Ok(rename) => foresee(batch, dry_run, item, &rename).await.into(),
+                    Ok(rename) => {
+                        self.explain_taken_name(foresee(batch, dry_run, item, &rename).await.into())
+                    }
                     Err(outcome) => outcome,
                 }
             });
@@ -227,6 +247,7 @@ impl Operation for Specification {
         let plans = plans.into_iter();
         plans
             .filter_map(|plan| plan.err().or_else(|| renamed.next()))
+            .map(|outcome| self.explain_taken_name(outcome))
             .collect()
     }
 

@@ -76,6 +76,23 @@ async fn lost_data_moves_only_to_a_free_name() {
 }
 
 #[tokio::test]
+async fn a_move_replaces_no_object_of_the_folder_that_it_moves() {
+    for (from, to, failed, kept) in [
+        ("a/", "a/b/", "a/x", "a/b/x"),
+        ("", "a/", "x", "a/x"),
+        ("a/b/", "a/", "a/b/b/z", "a/b/b/z"),
+    ] {
+        let site = with_objects(&["a/b/b/z", failed, kept]).await;
+        let objects = json!({"bucket": "bucket", "prefix": from});
+        let job =
+            json!({"kind": "move", "specification": {"objects": objects, "to": {"prefix": to}}});
+        assert_eq!(failed_keys(&site, &job).await, [failed]);
+        assert_eq!(content(&site, failed).await, failed);
+        assert_eq!(content(&site, kept).await, kept);
+    }
+}
+
+#[tokio::test]
 async fn a_job_does_not_continue_in_a_new_bucket_with_the_same_name() {
     let (other, bucket) = (json!({"bucket": "other"}), json!({"bucket": "bucket"}));
     for (kind, specification) in [
