@@ -532,8 +532,8 @@ pub(crate) struct ServerArgs {
     /// cluster member
     #[arg(long)]
     pub(crate) bootstrap: Option<PathBuf>,
-    /// Erasure-coding scheme as data+parity shards, for example 4+2. Applies to a new store, and to a store that gets
-    /// machines. A store without parity needs it for added disks or machines. Otherwise use `cairn admin coding set`
+    /// Erasure-coding scheme as data+parity shards, for example 4+2. Applies to a new store. Adding disks or machines
+    /// requires it if the store does not survive the loss of one. Otherwise use `cairn admin coding set`
     #[arg(long, value_parser = parse::coding)]
     pub(crate) coding: Option<Coding>,
     /// Failure domain of that scheme: disk, node or zone. Defaults to node with several machines, and otherwise to disk.
@@ -665,7 +665,7 @@ pub(crate) struct StorageNodeArgs {
     #[arg(long)]
     pub(crate) init: bool,
     /// Erasure-coding scheme for the new cluster as data+parity shards. Defaults to 4+2. Used with --init. When joining
-    /// a cluster without parity, its current scheme accepts the added risk
+    /// a cluster that does not survive the loss of a node, name its current scheme to accept the added risk
     #[arg(long, value_parser = parse::coding)]
     pub(crate) coding: Option<Coding>,
     /// Failure domain for the new cluster: disk, node (the default) or zone. Each shard of a chunk is placed in a

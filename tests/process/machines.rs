@@ -65,7 +65,8 @@ fn a_server_becomes_the_first_node_and_keeps_its_vote_without_its_first_disk() {
     let server = first.start();
     assert_eq!(server.wait_for_members(1, 4)["disks"][0]["zone"], "east");
     wait_for_three_copies(&first, "cluster/authority.key");
-    let second = joining(&first, 1, &[]);
+    joining(&first, 1, &[]).refuses("--coding 2+2 --failure-domain disk");
+    let second = joining(&first, 1, &["--coding", "2+2", "--failure-domain", "disk"]);
     let other = second.start();
     other.wait_for_members(2, 5);
     assert!(must_run(&mut other.admin(&["user", "list"])).contains("alice"));
@@ -265,7 +266,7 @@ fn a_backup_from_before_the_cluster_is_restored_and_later_machines_join_again() 
     one.stop();
     first.advertise();
     let one = first.start();
-    let second = joining(&first, 2, &[]);
+    let second = joining(&first, 2, &["--coding", "1+1", "--failure-domain", "disk"]);
     let two = second.start();
     two.wait_for_members(2, 4);
     drop([one, two]);

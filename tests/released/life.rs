@@ -205,6 +205,7 @@ fn a_store_lives_from_one_disk_to_a_cluster() {
     let mut life = Life::begin(&mut first);
 
     first.advertise();
+    first.add_arguments(&["--coding", "2+2", "--failure-domain", "disk"]);
     let one = first.start();
     second.join(&first);
     third.join(&first);

@@ -1,8 +1,7 @@
 //! Keeps added hardware from making new objects less safe.
 //!
-//! Data is spread over all disks. Without parity, each added disk is one more disk whose failure loses data, so a start that
-//! adds disks or machines needs `--coding`. A store with parity survives as much as before, and may use the option in order to
-//! survive the loss of a machine too.
+//! Data is spread over all disks. If the scheme does not survive the loss of a disk or of a machine, each added one is one more
+//! whose failure loses data, so a start that adds it needs `--coding`.
 //!
 //! The scheme can only be set once the metadata knows the new disks. Until then it is kept in a file, so that an interrupted
 //! start continues, whereas a `--coding` that was merely left in a command line changes nothing.
@@ -79,14 +78,11 @@ pub struct SchemeChoice {
 }
 
 impl SchemeChoice {
-    /// Whether the store keeps its scheme. A store without parity does so only if the options name that scheme.
+    /// Whether the options accept the risk of the current scheme, by naming it.
     #[must_use]
     pub fn keeps(self, current: Scheme) -> bool {
-        let is_named = self.coding == Some(current.coding);
-        match current.coding.parity() {
-            0 => is_named,
-            _ => self.coding.is_none() || (is_named && self.domain == Some(current.domain)),
-        }
+        self.coding == Some(current.coding)
+            && (current.coding.parity() == 0 || self.domain == Some(current.domain))
     }
 
     /// Whether the operator has decided which scheme the store has on more machines.
@@ -269,6 +265,7 @@ mod tests {
             ("1+0", "", Node, &[1, 1], "1+1"),
             ("1+0", "1+2", Node, &[1, 1], "1+1"),
             ("1+0", "", Node, &[1, 1, 1], "1+2"),
+            ("2+2", "", Node, &[4, 4, 4], "5+4"),
             ("2+2", "1+0", Node, &[4, 4, 4], "5+4"),
         ] {
             let decided = choice(asked, None).decide(scheme(current, Disk), added, machines);
@@ -289,7 +286,6 @@ mod tests {
             (bare, choice("1+0", None), Disk, &[4], None),
             (bare, choice("1+0", None), Node, &[1, 1], None),
             (wide, choice("", None), Disk, &[6], None),
-            (wide, choice("", None), Node, &[4, 4], None),
             (wide, choice("4+2", None), Disk, &[6], None),
             (wide, choice("2+2", None), Node, &[4, 4], Some(spread)),
             (wide, choice("2+2", Some(Disk)), Node, &[4, 4], None),

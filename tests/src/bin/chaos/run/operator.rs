@@ -47,7 +47,7 @@ impl Run<'_> {
             machine.options = match host {
                 _ if has_peers => words("--coding 5+4"),
                 0 if has_coding => words("--coding 5+4 --failure-domain node"),
-                0 => Vec::new(),
+                0 => words("--coding 2+2 --failure-domain disk"),
                 _ => self.token()?,
             };
             machine.start()?;
