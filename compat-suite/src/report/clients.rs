@@ -103,7 +103,7 @@ impl Clients {
             cells.extend(self.peers.iter().map(|(_, rows)| of(rows)));
             text.push_str(&format!("| {} |\n", cells.join(" | ")));
         }
-        text.push_str("\n`cases` are the suite's own cases over plain HTTP.\n");
+        text.push_str("\nThe row `cases` counts Cairn's own tests, which send HTTP requests without a client.\n");
         text
     }
 

@@ -135,7 +135,9 @@ pub const LEVEL_OF_VERSIONING_CONDITIONS: u32 = 26;
 /// From this level on, an imported version keeps the time that its source reports, and a write can require that the newest
 /// version of its key is not a client's.
 pub const LEVEL_OF_SOURCE_TIMES: u32 = 27;
-/// From this level on, the store remembers that it encrypts, which keys were revoked, and that its master key has a copy.
+/// From this level on, the store remembers that it encrypts, which keys were revoked, that its master key has a copy, which
+/// periods of a bucket's past are incomplete, and which forks are unfinished. It also rotates its master key, and erases
+/// deleted data.
 pub const LEVEL_OF_SAFE_DEFAULTS: u32 = 28;
 
 /// Returns why a gateway may not use a cluster of this feature level, or `None` if it may. An older

@@ -1,4 +1,4 @@
-//! All limits of Cairn, with compile-time checks of the relations between them.
+//! The limits that several crates share, with compile-time checks of the relations between them.
 
 /// One KiB.
 pub const KIB: u64 = 1 << 10;

@@ -40,7 +40,7 @@ pub(crate) fn of_stores(mut here: StoreContents, there: &StoreContents) -> JoinC
     collisions.extend(persons::collisions(&here, there));
     for difference in local_options::differences(&here.defaults, &there.defaults) {
         collisions.push(format!(
-            "the stores differ in {difference}; write one value into both bootstrap files"
+            "the stores differ in {difference}; change the bootstrap file of a single server and restart it. A cluster keeps the values with which it was created"
         ));
     }
     let mut check = JoinCheck {
