@@ -9,7 +9,7 @@ use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Server, Site, give_credentials};
-use cairn_tests::tools::{must_fail, must_run};
+use cairn_tests::tools::{must_fail, must_run, must_run_and_say};
 use serde_json::Value;
 
 const LENGTH: usize = 300_000;
@@ -213,6 +213,8 @@ fn a_scheduled_backup_to_another_store_resumes_after_a_kill() {
         let has = |name| metrics.contains(&format!("cairn_backup_{name}{{target=\"{target}\"}} "));
         names.into_iter().all(has).then_some(()).ok_or(metrics)
     });
+    let said = must_run_and_say(&mut backup(&server, &["forget", &target]));
+    assert!(said.contains("schedule has ended (every 1d"), "{said}");
     server.stop();
     far.stop();
 }

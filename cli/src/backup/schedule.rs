@@ -8,7 +8,7 @@ use super::create::{describe, is_described, name_of};
 use crate::args::{ForgetTargetArgs, ScheduleBackupsArgs};
 use crate::client::Client;
 use crate::key_copy;
-use crate::status::backups::status_lines;
+use crate::status::backups::{schedule_text, status_lines};
 use crate::{Fatal, console};
 
 pub(super) fn schedule(args: &ScheduleBackupsArgs) -> Result<(), Fatal> {
@@ -68,6 +68,10 @@ fn put(client: &Client, args: &ScheduleBackupsArgs, target: &str) -> Result<Back
             shell_word(&name)
         ));
     }
+    let is_first = own.is_some_and(|own| own.last_backup.is_none() && own.failure.is_none());
+    if args.every.is_some() && is_first {
+        console::notice("A new schedule starts its first backup at once, in the background.");
+    }
     Ok(status)
 }
 
@@ -88,11 +92,23 @@ fn has_inherited(stored: &BackupSchedule, request: &NewBackupSchedule) -> bool {
 pub(super) fn forget(args: &ForgetTargetArgs) -> Result<(), Fatal> {
     let client = Client::new(&args.client.store)?;
     let name = name_of(&args.target)?;
+    let mut known = client.request(routes::Backups)?.targets.into_iter();
+    let schedule = known.find_map(|one| one.schedule.filter(|_| one.target == name));
     let status = client.request(routes::ForgetBackupTarget::new().target(&name))?;
     console::report(&status, |_| {
         console::line(format_args!(
             "{name} is forgotten. Its backups were not deleted."
         ));
     });
+    if let Some(schedule) = schedule {
+        let ended = BackupSchedule {
+            next: None,
+            ..schedule
+        };
+        console::notice(format_args!(
+            "The target's schedule has ended ({}). To continue at another path, set the schedule again with `cairn backup schedule`.",
+            schedule_text(&ended)
+        ));
+    }
     Ok(())
 }

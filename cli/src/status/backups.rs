@@ -128,7 +128,7 @@ pub(crate) fn retained_text(count: u64) -> String {
     format!("{backups} kept by the target's locks or permissions")
 }
 
-fn schedule_text(schedule: &BackupSchedule) -> String {
+pub(crate) fn schedule_text(schedule: &BackupSchedule) -> String {
     let every = duration(schedule.every_seconds);
     let mut parts = vec![format!("every {every}")];
     parts.extend(schedule.at.iter().map(|at| format!("at {at} UTC")));

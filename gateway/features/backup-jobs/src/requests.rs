@@ -438,7 +438,7 @@ impl Backups {
         let mut target = match same.map(|stored| &stored.document) {
             Some(same) if !same.is_forgotten && same.name != *name => {
                 return Err(BackupError::Refused(format!(
-                    "the store knows {name} as {0}. Use that name, or run `cairn backup forget {1}` if the target has moved",
+                    "the store knows {name} as {0}. Use that name. If the target has moved, run `cairn backup forget {1}`, and set its schedule again under the new name",
                     same.name,
                     shell_word(&same.name)
                 )));
