@@ -140,7 +140,7 @@ pub(crate) enum AdminCommand {
     Cors(CorsCommand),
     /// Back up the metadata to a file or directory while the store is running. Restore it with `cairn restore --backup`
     Backup {
-        /// Output file, or - for standard output. With --incremental, a directory
+        /// Output file, which replaces an existing file, or - for standard output. With --incremental, a directory
         #[arg(value_name = "PATH")]
         file: PathBuf,
         /// Update an existing backup directory. Only new tables are transferred, and an interrupted backup is resumed
