@@ -310,7 +310,7 @@ fn a_voter_keeps_the_log_on_one_ssd_only_while_two_other_voters_can_rebuild_it()
     one.kill_nine();
     std::fs::remove_dir_all(ssd.join("metadata")).unwrap();
     let one = first.launch();
-    first.wait_for_output("has rebuilt its metadata");
+    first.wait_for_output("this member has rebuilt its metadata");
     three.wait_for_members(3, 4);
     wait_for_data_copies(0);
 

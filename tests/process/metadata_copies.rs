@@ -190,7 +190,7 @@ fn a_member_without_metadata_rebuilds_it_from_the_others() {
         std::fs::remove_dir_all(dir.join("metadata")).unwrap();
     }
     let two = second.launch();
-    second.wait_for_output("has rebuilt its metadata");
+    second.wait_for_output("this member has rebuilt its metadata");
     three.wait_for_members(3, 4);
     eventually("the second copy", HANG_LIMIT, || {
         let has_log = |dir: &std::path::PathBuf| dir.join("metadata/journal/identity").exists();
@@ -228,7 +228,7 @@ fn a_running_member_that_loses_its_last_copy_rebuilds_it_from_the_others() {
     rename(&folder, &second.home().join("lost"));
     objects.write(&three.client, &LENGTHS);
     second.wait_for_output("this voter stops using its metadata");
-    second.wait_for_output("has rebuilt its metadata");
+    second.wait_for_output("this member has rebuilt its metadata");
     three.wait_for_members(3, 3);
     one.kill_nine();
     two.wait_for_writes();

@@ -58,7 +58,7 @@ fn a_machine_that_is_put_back_or_damaged_votes_again() {
     put_back();
     let two = second.launch();
     second.wait_for_output("the metadata went back in time");
-    second.wait_for_output("has rebuilt its metadata");
+    second.wait_for_output("this member has rebuilt its metadata");
     three.wait_for_members(3, 4);
     one.kill_nine();
     two.wait_for_writes();
@@ -80,7 +80,7 @@ fn a_machine_that_is_put_back_or_damaged_votes_again() {
         if names_it { Ok(()) } else { Err(said) }
     });
     let one = first.start();
-    second.wait_for_output("has rebuilt its metadata");
+    second.wait_for_output("this member has rebuilt its metadata");
     three.wait_for_members(3, 4);
     objects.must_be_there(&two.client, HANG_LIMIT, "after the damage");
 
@@ -125,7 +125,7 @@ fn a_first_machine_that_is_put_back_to_before_the_joins_votes_again() {
     copy(&saved, &first.directories[0]);
     let one = first.launch();
     first.wait_for_output("the metadata went back in time");
-    first.wait_for_output("has rebuilt its metadata");
+    first.wait_for_output("this member has rebuilt its metadata");
     one.wait_for_members(3, 3);
     two.kill_nine();
     one.wait_for_writes();
@@ -172,7 +172,7 @@ fn a_machine_that_is_put_back_to_just_after_a_restore_votes_again() {
     first.clear_output();
     let one = first.launch();
     first.wait_for_output("the metadata went back in time");
-    first.wait_for_output("has rebuilt its metadata");
+    first.wait_for_output("this member has rebuilt its metadata");
     one.wait_for_members(3, 3);
     two.kill_nine();
     one.wait_for_writes();

@@ -103,7 +103,7 @@ fn a_voter_that_cannot_repair_its_store_is_rebuilt_without_a_restart() {
     // A read may go to another voter, whereas every voter applies a write.
     must_put(&two.client, &path(ROTTEN), &content(ROTTEN));
     third.wait_for_output("its repair has failed");
-    third.wait_for_output("has rebuilt its metadata");
+    third.wait_for_output("this member has rebuilt its metadata");
     three.wait_for_members(3, 3);
     let Ok(Observation::Present { bytes, .. }) = observe(&three.client, &path(ROTTEN)) else {
         panic!("the object is lost");
