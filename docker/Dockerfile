@@ -35,17 +35,22 @@ RUN --mount=type=cache,id=cairn-registry-${TARGETARCH},target=/usr/local/cargo/r
     --mount=type=cache,id=cairn-target-${TARGETARCH},target=/source/target,sharing=locked \
     find . -path ./target -prune -o -type f -exec touch {} + \
     && cargo build --locked --release --package cairn \
-    && install -D target/release/cairn /cairn
+    && install -D target/release/cairn /cairn \
+    && install -D -m 644 LICENSE /licenses/LICENSE
 
 FROM scratch AS prebuilt
 COPY cairn /cairn
+# The context has no licences, so the folder stays empty.
+WORKDIR /licenses
 
 # The context is target/image of `cargo xtask release`. Artifacts of a workflow lose their permissions.
 FROM scratch AS released
 ARG TARGETARCH
 COPY --chmod=755 ${TARGETARCH}/cairn /cairn
+COPY licenses /licenses
 
-FROM ${BINARY} AS binary
+# Buildah 1.28 ignores the defaults above when it selects the stages, so they are repeated here and for BASE.
+FROM ${BINARY:-build} AS binary
 
 # Docker gives a new volume the owner of the directory in the image.
 FROM scratch AS layout
@@ -59,13 +64,14 @@ RUN apt-get update \
     && ln -s /usr/local/bin/cairn /usr/bin/minio \
     && ln -s /usr/local/bin/cairn /usr/bin/mc
 
-FROM ${BASE}
+FROM ${BASE:-tools}
 ARG VERSION=0.6.0
 LABEL org.opencontainers.image.title="Cairn" \
       org.opencontainers.image.description="An S3-compatible object store: acknowledged means durable." \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=binary /cairn /usr/local/bin/cairn
+COPY --from=binary /licenses /usr/share/doc/cairn
 # /data has the data of a process. /join has the secret or the tokens with which processes join a cluster.
 COPY --from=layout --chown=10001:10001 /empty /data
 COPY --from=layout --chown=10001:10001 /empty /join

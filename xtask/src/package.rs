@@ -3,13 +3,16 @@
 //! ```text
 //!   cargo build ─> cairn ─ strip ─┐
 //!      └ cairn manual, completions ├─> target/package/tree ─┬─ tar ──────> cairn-VERSION-linux-ARCHITECTURE.tar.gz
-//!   packaging/  monitoring/ ───────┘                        ├─ dpkg-deb ─> cairn_VERSION-1_ARCHITECTURE.deb
+//!   packaging/  monitoring/ ───────┤                        ├─ dpkg-deb ─> cairn_VERSION-1_ARCHITECTURE.deb
+//!   cargo about ─> notices ────────┘                        │
 //!   clients/server ─────────────────────────────────────────┴─ hatchling ─> cairnstore_server-VERSION-py3-none-PLATFORM.whl
 //! ```
 //!
 //! `--binary FILE` packs an existing program of either architecture instead of compiling one.
 
 mod debian;
+mod notices;
+mod publisher;
 mod tree;
 mod upload;
 mod wheel;
@@ -41,6 +44,8 @@ struct Release {
     /// The folder for the packages and their parts.
     folder: PathBuf,
     toolchain: Toolchain,
+    /// The folder with the licence notices of the dependencies. Packages for one's own use can do without.
+    notices: Option<PathBuf>,
 }
 
 /// Builds the packages. `binary` is a program that is already compiled.
@@ -77,6 +82,16 @@ fn report(command: &str, built: Done<Vec<PathBuf>>) -> bool {
 fn build(repository: &Repository, binary: Option<&Path>) -> Done<Vec<PathBuf>> {
     let root = repository.root();
     let target = target_folder(repository)?;
+    // What can fail comes before the long build.
+    if subprocess::on_path("dpkg-deb").is_some() {
+        publisher::maintainer(root)?;
+    }
+    let notices = if subprocess::on_path("cargo-about").is_some() {
+        Some(notices::collect(root, &target.join("package"))?)
+    } else {
+        console::say("package: no licence notices, because cargo-about is not installed");
+        None
+    };
     let binary = match binary {
         Some(binary) => std::path::absolute(binary).map_err(|why| why.to_string())?,
         None => Toolchain::Native.build(PROFILE, root, &target)?,
@@ -84,16 +99,23 @@ fn build(repository: &Repository, binary: Option<&Path>) -> Done<Vec<PathBuf>> {
     let architecture = Architecture::of_program(&binary)?;
     let toolchain = architecture.map_or(Toolchain::Native, Architecture::toolchain);
     toolchain.check_tools()?;
-    pack(root, &target, toolchain, &binary)
+    pack(root, &target, toolchain, &binary, notices)
 }
 
 /// Builds the packages of one program.
-fn pack(root: &Path, target: &Path, toolchain: Toolchain, binary: &Path) -> Done<Vec<PathBuf>> {
+fn pack(
+    root: &Path,
+    target: &Path,
+    toolchain: Toolchain,
+    binary: &Path,
+    notices: Option<PathBuf>,
+) -> Done<Vec<PathBuf>> {
     let release = Release {
         version: VERSION.to_owned(),
         time: time(root)?,
         folder: target.join("package"),
         toolchain,
+        notices,
     };
     let tree = tree::lay_out(&release, root, binary)?;
     let mut packages = vec![tarball(&release, root, &tree)?];

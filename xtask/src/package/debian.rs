@@ -1,10 +1,10 @@
-//! The Debian package. `dpkg-deb` builds it, and `dpkg-shlibdeps` finds the libraries that the program needs.
+//! The Debian package. `dpkg-deb` builds it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::tree::{DOCUMENTS, SETTINGS, compress, copy, let_all_read, write};
-use super::{Done, Release, output};
+use super::tree::{DOCUMENTS, PROGRAM, SETTINGS, compress, copy, let_all_read, write};
+use super::{Done, Release, output, publisher, wheel};
 use crate::architecture::Toolchain;
 
 /// The scripts that run when the package is installed and removed.
@@ -28,7 +28,7 @@ pub(super) fn pack(release: &Release, repository: &Path, tree: &Path) -> Done<Pa
         copy(&scripts.join(file), &place, 0o644)?;
     }
     let changes = documents.join("changelog.Debian");
-    let maintainer = maintainer(repository);
+    let maintainer = publisher::maintainer(repository)?;
     write(&changes, changelog(release, &maintainer, tree)?)?;
     compress(&changes)?;
     write(&control.join("conffiles"), settings(tree)?)?;
@@ -49,23 +49,15 @@ pub(super) fn pack(release: &Release, repository: &Path, tree: &Path) -> Done<Pa
     let package = release.folder.join(name);
     let mut command = Command::new("dpkg-deb");
     command.env("SOURCE_DATE_EPOCH", &release.time);
-    command.args(["--root-owner-group", "--build"]);
+    // The default of Ubuntu is zstd, which Debian 11 cannot unpack.
+    command.args(["--root-owner-group", "-Zxz", "--build"]);
     output(command.arg(tree).arg(&package), repository)?;
     Ok(package)
 }
 
-/// The maintainer of the package: `DEBFULLNAME` and `DEBEMAIL`, as for other tools of Debian, or the user of git.
-fn maintainer(repository: &Path) -> String {
-    let name = |variable: &str, setting: &str, other: &str| {
-        let set = std::env::var(variable).ok();
-        let of_git = || output(Command::new("git").args(["config", setting]), repository).ok();
-        set.or_else(of_git).unwrap_or_else(|| other.to_owned())
-    };
-    let (person, address) = (
-        name("DEBFULLNAME", "user.name", "Cairn"),
-        name("DEBEMAIL", "user.email", "root@localhost"),
-    );
-    format!("{person} <{address}>")
+/// In Debian, only a tilde makes a prerelease older than its release.
+fn debian_version(version: &str) -> String {
+    format!("{}-1", version.replacen('-', "~", 1))
 }
 
 fn changelog(release: &Release, maintainer: &str, tree: &Path) -> Done<String> {
@@ -75,8 +67,9 @@ fn changelog(release: &Release, maintainer: &str, tree: &Path) -> Done<String> {
         tree,
     )?;
     let version = &release.version;
+    let of_package = debian_version(version);
     Ok(format!(
-        "cairn ({version}-1) unstable; urgency=medium\n\n  * Release {version}.\n\n -- {maintainer}  {date}\n"
+        "cairn ({of_package}) unstable; urgency=medium\n\n  * Release {version}.\n\n -- {maintainer}  {date}\n"
     ))
 }
 
@@ -88,49 +81,24 @@ fn settings(tree: &Path) -> Done<String> {
     Ok(files.concat())
 }
 
-/// The packages with the shared libraries of the program.
-fn libraries(release: &Release, tree: &Path) -> Done<String> {
-    // dpkg-shlibdeps wants a source package around it.
-    let source = release.folder.join("source");
-    write(
-        &source.join("debian/control"),
-        "Source: cairn\n\nPackage: cairn\nArchitecture: any\n",
-    )?;
-    let mut command = Command::new("dpkg-shlibdeps");
-    if let Toolchain::Cross(architecture) = release.toolchain {
-        command.env("DEB_HOST_ARCH", architecture.debian_name);
-        command.arg(format!("-l{}/lib", architecture.sysroot()));
-    }
-    command.arg("-O").arg(tree.join("usr/bin/cairn"));
-    let printed = output(&mut command, &source)?;
-    let found = printed
-        .lines()
-        .find_map(|line| line.strip_prefix("shlibs:Depends="));
-    found.map(str::to_owned).ok_or(printed)
-}
-
-/// Replaces the packages of a cross toolchain by those that have the same libraries on the target machine.
-fn on_target(libraries: &str, architecture: &str) -> String {
-    let libraries = libraries.replace(&format!("-{architecture}-cross"), "");
-    libraries.replace(&format!(":{architecture}"), "")
-}
-
 fn fields(release: &Release, architecture: &str, maintainer: &str, tree: &Path) -> Done<String> {
     let size = output(
         Command::new("du").args(["--summarize", "--block-size=1024", "usr"]),
         tree,
     )?;
     let size = size.split_whitespace().next().unwrap_or_default();
-    let version = &release.version;
-    let libraries = on_target(&libraries(release, tree)?, architecture);
+    let version = debian_version(&release.version);
+    // dpkg-shlibdeps would answer for the glibc of this machine. The only other library, libgcc, comes with libc6.
+    let glibc = wheel::needed_glibc(&tree.join(PROGRAM))?;
+    let homepage = publisher::url().map_or_default(|url| format!("Homepage: {url}\n"));
     Ok(format!(
         "Package: cairn
-Version: {version}-1
+Version: {version}
 Architecture: {architecture}
 Maintainer: {maintainer}
 Installed-Size: {size}
-Depends: {libraries}, systemd | systemd-standalone-sysusers | systemd-sysusers
-Section: net
+Depends: libc6 (>= 2.{glibc}), systemd | systemd-standalone-sysusers | systemd-sysusers
+{homepage}Section: net
 Priority: optional
 Description: S3-compatible object store
  Cairn stores objects durably on one machine or on a cluster, and serves them to
@@ -148,10 +116,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cross_built_package_does_not_depend_on_the_toolchain() {
-        let found = "libc6:arm64 (>= 2.36), libgcc-s1-arm64-cross (>= 4.2)";
-        let native = "libc6 (>= 2.36), libgcc-s1 (>= 4.2)";
-        assert_eq!(on_target(found, "arm64"), native);
-        assert_eq!(on_target(native, "arm64"), native);
+    fn a_prerelease_sorts_before_its_release() {
+        assert_eq!(debian_version("1.2.0"), "1.2.0-1");
+        assert_eq!(debian_version("1.2.0-rc.1"), "1.2.0~rc.1-1");
     }
 }

@@ -27,6 +27,7 @@ const SERVICES: &str = "usr/lib/systemd/system";
 pub(super) const SETTINGS: &str = "etc/cairn";
 const EXAMPLES: &str = "usr/share/doc/cairn/examples";
 pub(super) const DOCUMENTS: &str = "usr/share/doc/cairn";
+const NOTICES: &str = "usr/share/doc/cairn/third-party";
 
 /// The folder of the manual. It keeps its name, so that the paths in the README, in messages and in alerts are valid
 /// below [`DOCUMENTS`].
@@ -56,6 +57,9 @@ pub(super) fn lay_out(release: &Release, repository: &Path, binary: &Path) -> Do
     let script = repository.join("packaging/systemd/cairn-mounts");
     copy(&script, &generator, 0o755)?;
     copy_all(&repository.join(MANUAL), &tree.join(DOCUMENTS).join(MANUAL))?;
+    if let Some(notices) = &release.notices {
+        copy_all(notices, &tree.join(NOTICES))?;
+    }
     let cairn = || release.toolchain.command(&program);
     for (shell, file) in COMPLETIONS {
         let script = output(cairn().args(["completions", shell]), &tree)?;
@@ -85,7 +89,7 @@ pub(super) fn let_all_read(tree: &Path) -> Done {
 }
 
 /// Copies a file, or a folder with everything in it.
-fn copy_all(from: &Path, to: &Path) -> Done {
+pub(super) fn copy_all(from: &Path, to: &Path) -> Done {
     if !from.is_dir() {
         return copy(from, to, 0o644);
     }

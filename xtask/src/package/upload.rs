@@ -1,30 +1,25 @@
-//! `cargo xtask release`: fills `target/upload` with the packages of all architectures, the Helm chart and `SHA256SUMS`,
-//! and `target/image` with the programs for the container image.
+//! `cargo xtask release`: fills `target/upload` with the packages of all architectures, the Helm chart, the SBOM and
+//! `SHA256SUMS`, and `target/image` with the programs and the licences for the container image.
 //!
-//! The builds take long, so the tools, the arguments and the chart are checked first. The folder gets its name last, so it
+//! The builds take long, so everything else that can fail comes first. The folder gets its name last, so it
 //! never has a part of a release or the files of two runs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::tree::{self, copy, remove_folder, write};
-use super::{Done, PROFILE, VERSION, output, pack, wheel};
+use super::tree::{self, copy, copy_all, remove_folder, write};
+use super::{Done, PROFILE, VERSION, notices, output, pack, publisher, time, wheel};
 use crate::architecture::{Architecture, RELEASE_GLIBC, Toolchain};
 use crate::repository::Repository;
 use crate::subprocess::on_path;
 use crate::test::target_folder;
 
 const CHART: &str = "kubernetes/chart";
-const TOOLS: [&str; 6] = [
-    "dpkg-deb",
-    "dpkg-shlibdeps",
-    "helm",
-    "readelf",
-    "sha256sum",
-    "strip",
-];
-const PYTHON_TOOLS: &str = "run `pip install -r packaging/release-tools.txt` first";
+const TOOLS: [&str; 5] = ["dpkg-deb", "helm", "readelf", "sha256sum", "strip"];
+const CARGO_TOOLS: [&str; 2] = ["cargo-about", "cargo-cyclonedx"];
+const INSTALL_TOOLS: &str =
+    "run `packaging/install-tools.sh FOLDER`, and put FOLDER/bin first in PATH";
 
 /// Where the program of an architecture comes from.
 #[derive(Debug)]
@@ -37,17 +32,27 @@ struct Source {
 pub(super) fn build(repository: &Repository, programs: &[&str]) -> Done<Vec<PathBuf>> {
     let (root, target) = (repository.root(), target_folder(repository)?);
     let sources = sources(programs)?;
+    let image_name = publisher::image()?;
+    publisher::url()?;
+    publisher::maintainer(root)?;
     check_prerequisites(&sources, root)?;
-    let (unfinished, finished) = (target.join("package/upload"), target.join("upload"));
+    let parts = target.join("package");
+    let (unfinished, finished) = (parts.join("upload"), target.join("upload"));
     remove_folder(&unfinished)?;
     remove_folder(&finished)?;
     let image = target.join("image");
     remove_folder(&image)?;
 
-    let mut helm = Command::new("helm");
-    helm.args(["package", CHART, "--version", VERSION]);
-    helm.args(["--app-version", VERSION, "--destination"]);
-    output(helm.arg(&unfinished), root)?;
+    pack_chart(root, &parts, &image_name, &unfinished)?;
+    let bill = notices::bill_of_materials(repository, &parts, &time(root)?)?;
+    copy(
+        &bill,
+        &unfinished.join(format!("cairn-{VERSION}.cdx.json")),
+        0o644,
+    )?;
+    let notices = notices::collect(root, &parts)?;
+    copy_all(&notices, &image.join("licenses/third-party"))?;
+    copy_all(&root.join("LICENSE"), &image.join("licenses/LICENSE"))?;
 
     let mut versions = Vec::new();
     for Source {
@@ -61,11 +66,11 @@ pub(super) fn build(repository: &Repository, programs: &[&str]) -> Done<Vec<Path
         check_glibc(&program)?;
         versions.push(version(toolchain, &program, root)?);
         check_versions(&versions)?;
-        for package in pack(root, &target, toolchain, &program)? {
+        for package in pack(root, &target, toolchain, &program, Some(notices.clone()))? {
             let name = package.file_name().unwrap_or_default();
             copy(&package, &unfinished.join(name), 0o644)?;
         }
-        let stripped = target.join("package/tree").join(tree::PROGRAM);
+        let stripped = parts.join("tree").join(tree::PROGRAM);
         copy(
             &stripped,
             &image.join(architecture.debian_name).join("cairn"),
@@ -82,6 +87,23 @@ pub(super) fn build(repository: &Repository, programs: &[&str]) -> Done<Vec<Path
         .iter()
         .map(|name| finished.join(name))
         .collect())
+}
+
+/// Packs a copy of the chart whose default is the published image.
+fn pack_chart(root: &Path, parts: &Path, image: &str, destination: &Path) -> Done {
+    let chart = parts.join("chart");
+    remove_folder(&chart)?;
+    copy_all(&root.join(CHART), &chart)?;
+    let file = chart.join("values.yaml");
+    let values = fs::read_to_string(&file).map_err(|why| format!("{}: {why}", file.display()))?;
+    let (before, after) = values
+        .split_once("\n  repository: cairn\n")
+        .ok_or_else(|| format!("{CHART}/values.yaml lacks `repository: cairn`"))?;
+    write(&file, format!("{before}\n  repository: {image}\n{after}"))?;
+    let mut helm = Command::new("helm");
+    helm.arg("package").arg(&chart);
+    helm.args(["--version", VERSION, "--app-version", VERSION]);
+    output(helm.arg("--destination").arg(destination), root).map(drop)
 }
 
 /// Assigns the programs to their architectures.
@@ -112,8 +134,11 @@ fn check_prerequisites(sources: &[Source], root: &Path) -> Done {
     if !missing.is_empty() {
         return Err(format!("install {} first", missing.join(", ")));
     }
+    if let Some(tool) = CARGO_TOOLS.into_iter().find(|tool| on_path(tool).is_none()) {
+        return Err(format!("{tool} is missing: {INSTALL_TOOLS}"));
+    }
     if !wheel::has_builder(root) {
-        return Err(format!("python3 lacks hatchling: {PYTHON_TOOLS}"));
+        return Err(format!("python3 lacks hatchling: {INSTALL_TOOLS}"));
     }
     let mut versions = Vec::new();
     for source in sources {
@@ -125,7 +150,7 @@ fn check_prerequisites(sources: &[Source], root: &Path) -> Done {
                 versions.push(version(toolchain, program, root)?);
             }
             None if on_path("cargo-zigbuild").is_none() => {
-                return Err(format!("cargo-zigbuild is missing: {PYTHON_TOOLS}"));
+                return Err(format!("cargo-zigbuild is missing: {INSTALL_TOOLS}"));
             }
             None => toolchain.check_rust(root)?,
         }

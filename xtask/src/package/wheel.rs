@@ -39,12 +39,17 @@ pub(super) fn pack(release: &Release, repository: &Path, program: &Path) -> Done
     command
         .env("WHEEL_PROGRAM", program)
         .env("WHEEL_PLATFORM", &platform);
-    output(&mut command, &repository.join(PROJECT))?;
-    let name = format!(
-        "cairnstore_server-{}-py3-none-{platform}.whl",
-        release.version
-    );
-    Ok(release.folder.join(name))
+    if let Some(notices) = &release.notices {
+        command.env("WHEEL_NOTICES", notices);
+    }
+    // The name has the version in Python's spelling, which differs for a prerelease.
+    let printed = output(&mut command, &repository.join(PROJECT))?;
+    let mut files = printed
+        .lines()
+        .map(|line| repository.join(PROJECT).join(line));
+    files
+        .find(|file| file.extension().is_some_and(|ending| ending == "whl"))
+        .ok_or_else(|| format!("hatchling names no wheel: {printed}"))
 }
 
 /// Returns N for a program that needs glibc 2.N.

@@ -72,6 +72,8 @@ fn run_scenarios(bench: &Bench<'_>) -> Result<Tally, String> {
 fn debian_package(root: &Path, cairn: &Path) -> Result<PathBuf, String> {
     // Unlike the path of this program, the link stays valid when a build replaces the file.
     let mut xtask = Command::new("/proc/self/exe");
+    xtask.env("DEBFULLNAME", "Cairn");
+    xtask.env("DEBEMAIL", "tests@example.org");
     let packed = run_quiet(xtask.args(["package", "--binary"]).arg(cairn), root);
     let mut files = packed.output.lines().map(PathBuf::from);
     files
