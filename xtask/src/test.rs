@@ -25,6 +25,7 @@ mod peers;
 mod plan;
 mod programs;
 mod public_suite;
+mod rehearsal;
 mod released;
 mod runner;
 mod selection;

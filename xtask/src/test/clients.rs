@@ -70,6 +70,8 @@ const DEBIAN: [&str; 3] = [
 ];
 /// The tests ask for reflection and health with it.
 const GRPCURL: &[&str] = &["grpcurl=1.9.3"];
+/// For the rehearsal of a release: a checker of workflows, and the oldest glibc on which a release must run.
+const REHEARSAL: &[&str] = &["actionlint=1.7.12", "sysroot_linux-64=2.28"];
 /// Checks the licences and bans of `deny.toml`.
 const CARGO_DENY: &[&str] = &["cargo-deny=0.19.0"];
 /// Arguments of cargo for Garage: with one database, and with bundled C libraries.
@@ -85,6 +87,7 @@ const GARAGE: [&str; 8] = [
 ];
 /// If this variable is `true`, a run may change the system with `apt-get`.
 const INSTALL_PACKAGES: &str = "CAIRN_INSTALL_PACKAGES";
+const RELEASE_TOOLS: &str = "packaging/install-tools.sh";
 const SOURCES: &str = "compat-suite/clients";
 const MINIO_JS: &str = "compat-suite/clients/minio-js";
 
@@ -139,11 +142,15 @@ const APT_BROKERS: &[(&str, &str)] = &[
 /// The same for [`Need::Platforms`].
 const APT_PLATFORMS: &[(&str, &str)] = &[
     ("/usr/bin/bindfs", "bindfs"),
-    ("/usr/bin/dpkg-shlibdeps", "dpkg-dev"),
     ("/usr/bin/openssl", "openssl"),
     ("/usr/bin/systemd-nspawn", "systemd-container"),
     ("/usr/sbin/debootstrap", "debootstrap"),
     ("/usr/sbin/iptables", "iptables"),
+];
+/// The same for [`Need::Packaging`].
+const APT_PACKAGING: &[(&str, &str)] = &[
+    ("/usr/bin/buildah", "buildah"),
+    ("/usr/sbin/debootstrap", "debootstrap"),
 ];
 /// The same for [`Need::Chaos`].
 const APT_CHAOS: &[(&str, &str)] = &[
@@ -435,6 +442,9 @@ pub(super) fn from_apt(bench: &Bench<'_>) -> Result<(), String> {
     if bench.needs(Need::Platforms) {
         packages.extend(APT_PLATFORMS);
     }
+    if bench.needs(Need::Packaging) {
+        packages.extend(APT_PACKAGING);
+    }
     if bench.needs(Need::Chaos) {
         packages.extend(APT_CHAOS);
     }
@@ -505,6 +515,29 @@ pub(super) fn install_platforms(bench: &Bench<'_>) -> Result<(), String> {
     from_conda(bench, "helm", HELM)?;
     from_conda(bench, "minio", MINIO)?;
     from_conda(bench, "kubernetes", KUBERNETES)?;
+    install_debian(bench)
+}
+
+/// Installs the programs of `tests/deployment/rehearsal.py`, and returns the folders of those that build a release.
+pub(super) fn install_for_rehearsal(bench: &Bench<'_>) -> Result<[PathBuf; 2], String> {
+    from_apt(bench)?;
+    from_pip(bench)?;
+    from_conda(bench, "helm", HELM)?;
+    from_conda(bench, "rehearsal", REHEARSAL)?;
+    install_debian(bench)?;
+    let root = bench.repository.root();
+    let (script, folder) = (root.join(RELEASE_TOOLS), bench.clients().join("release"));
+    let wanted =
+        std::fs::read_to_string(&script).map_err(|why| format!("{RELEASE_TOOLS}: {why}"))?;
+    if !is_filled(&folder, &wanted) {
+        let mut install = installer(bench, script);
+        done(&run_quiet(install.arg(&folder), root), RELEASE_TOOLS)?;
+        filled(&folder, &wanted)?;
+    }
+    Ok([folder.join("bin"), bench.clients().join("helm/bin")])
+}
+
+fn install_debian(bench: &Bench<'_>) -> Result<(), String> {
     let (folder, wanted) = (bench.clients().join("debian"), DEBIAN.join(" "));
     if is_filled(&folder, &wanted) {
         return Ok(());

@@ -6,7 +6,9 @@
 
 use super::runner::TestId;
 use super::tally::Tally;
-use super::{Bench, Length, architectures, chaos, code_size, deployment, guard, nat, public_suite};
+use super::{
+    Bench, Length, architectures, chaos, code_size, deployment, guard, nat, public_suite, rehearsal,
+};
 
 /// What a part needs beyond the programs of the short run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +26,8 @@ pub(super) enum Need {
     Sources,
     /// Docker, Kubernetes and a container with systemd.
     Platforms,
+    /// Buildah, and a minimal Debian.
+    Packaging,
     /// HAProxy, and the tools for ext4.
     Chaos,
     /// The program of the release with this version, instead of the newest release.
@@ -133,6 +137,11 @@ pub(super) const PARTS: &[Part] = &[
         needs: &[Need::Platforms],
         stage: Some(deployment::run),
         ..part("deployment", &[])
+    },
+    Part {
+        needs: &[Need::Packaging],
+        stage: Some(rehearsal::run),
+        ..part("release", &[])
     },
     Part {
         stage: Some(nat::run),
