@@ -1,11 +1,12 @@
 //! Creates the bucket of a fork. A job copies the objects into it.
 
 use cairn_boxed::boxed;
+use cairn_data::metadata::CommitError;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::Resource;
 use cairn_service::buckets::SourceBucket;
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{CreateBucket, DeleteBucket};
+use cairn_wire::metadata::{CreateBucket, DeleteBucket, Refusal};
 
 use crate::BucketSnapshots;
 
@@ -71,21 +72,28 @@ impl BucketSnapshots<'_> {
             fork_job: job.to_owned(),
             ..CreateBucket::default()
         });
-        match self
-            .service
-            .enter()
-            .await?
-            .propose(command)
-            .await
-            .map_err(S3Error::from)
-        {
-            Ok(reply) => Ok(reply.number),
-            Err(refused) if refused.code() == Code::BucketAlreadyExists => {
-                let message = format!("A fork is a new bucket, but {} exists.", to.as_str());
-                Err(S3Error::because(refused.code(), message))
-            }
-            Err(failed) => Err(failed),
+        let outcome = self.service.enter().await?.propose(command).await;
+        let reply = outcome.map_err(|refused| explain(refused, to))?;
+        Ok(reply.number)
+    }
+}
+
+fn explain(refused: CommitError, to: &BucketName) -> S3Error {
+    let CommitError::Refused { refusal, detail } = &refused else {
+        return refused.into();
+    };
+    match refusal {
+        Refusal::BucketExists => {
+            let message = format!("A fork is a new bucket, but {} exists.", to.as_str());
+            S3Error::because(Code::BucketAlreadyExists, message)
         }
+        Refusal::TooSoon => {
+            let message = format!(
+                "The site {detail} runs an older release, which would serve the fork before it is complete. Upgrade that site first."
+            );
+            S3Error::because(Code::InvalidBucketState, message)
+        }
+        _ => refused.into(),
     }
 }
 

@@ -33,7 +33,8 @@ pub(super) fn begin(
     set(txn, shared, stamp, &fork)
 }
 
-/// Changes the setting. A bucket does not get it while a peer of an older release would stop merging at it.
+/// Changes the setting. A fork that is shared only after its creation does not get the setting while a peer is of an older
+/// release, because that peer would stop merging at the setting.
 pub(super) fn set(
     txn: &Transaction<'_>,
     shared: &mut Shared,

@@ -13,7 +13,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use cairn_model::RowVersion;
-use cairn_model::format_version::LEVEL_OF_FAILOVER;
+use cairn_model::format_version::{LEVEL_OF_FAILOVER, LEVEL_OF_SAFE_DEFAULTS};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
     Bucket, BucketSnapshot, ChangeRecord, DeleteOutcome, ForkProgress, Refusal, Reply, Stamps, Tag,
@@ -256,6 +256,10 @@ pub(crate) fn on_bucket(
 ) -> Result<(), Stop> {
     match event {
         BucketEvent::Creating(bucket, Some(stamp)) if context.shares(bucket) => {
+            // A site of an older release would serve a part of the fork.
+            if !bucket.fork_job.is_empty() {
+                progress::require_level_of_peers(txn, LEVEL_OF_SAFE_DEFAULTS, Refusal::TooSoon)?;
+            }
             buckets::note_creation(txn, context, bucket, stamp)?;
         }
         BucketEvent::ChangingVersioning(bucket, position) if context.shares(bucket) => {

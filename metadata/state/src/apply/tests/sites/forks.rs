@@ -18,14 +18,13 @@ fn run(site: &mut Site, command: Command) -> Reply {
     reply
 }
 
-fn create(site: &mut Site, fork_job: &str) {
-    let command = CreateBucket {
+fn creation(fork_job: &str) -> Command {
+    Command::CreateBucket(CreateBucket {
         name: FORK.into(),
         owner: "alice".into(),
         fork_job: fork_job.into(),
         ..CreateBucket::default()
-    };
-    run(site, Command::CreateBucket(command));
+    })
 }
 
 fn submit(site: &mut Site) {
@@ -39,7 +38,7 @@ fn submit(site: &mut Site) {
 }
 
 fn begin_fork(site: &mut Site) {
-    create(site, JOB);
+    run(site, creation(JOB));
     submit(site);
 }
 
@@ -168,21 +167,24 @@ fn a_new_bucket_with_the_name_of_an_unfinished_fork_is_served() {
         origin: None,
     };
     run(&mut east, Command::DeleteBucket(command));
-    create(&mut east, "");
+    run(&mut east, creation(""));
     assert_eq!(served(&west), None);
     pull_in_rounds(&mut west, &east);
     assert_eq!(served(&west), Some(0));
 }
 
 #[test]
-fn a_site_of_the_last_release_gets_a_fork_as_an_ordinary_bucket() {
+fn a_fork_is_refused_until_all_sites_are_upgraded() {
     let mut all = joined_at([FEATURE_LEVEL, 27]);
+    let refused = all[0].run(creation(JOB));
+    assert_eq!(refused.refusal(), Refusal::TooSoon);
+    assert_eq!(refused.detail, "site-2");
+    all[1].upgrade();
+    converge(&mut all);
     begin_fork(&mut all[0]);
     all[0].put(FORK, "a", &[]);
     converge(&mut all);
-    assert_eq!(all.each_ref().map(served), [None, Some(1)]);
-    all[1].upgrade();
-    converge(&mut all);
+    assert_eq!(all.each_ref().map(served), [None; 2]);
     end_job(&mut all[0]);
     converge(&mut all);
     assert_eq!(all.each_ref().map(served), [Some(1); 2]);
