@@ -540,10 +540,11 @@ def test_the_dry_run_of_mv_names_what_mv_does(on_jobs, command, become_user, s3,
     become_user(["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket", *on_jobs])
     move = ["-r", f"{url}p", f"{url}p/old"]
     assert documents(*move, "--dry-run", "--no-clobber", code=1)[-1]["objects"] == 1
-    *plan, planned = documents(*move, "--dry-run")
+    *plan, planned = documents(*move, "--dry-run", code=1)
     assert keys() == before
-    [moved] = documents(*move)
-    assert (moved["objects"], moved["replaced"]) == (planned["objects"], planned["replaced"]) == (3, 2)
+    [moved] = documents(*move, code=1)
+    assert (moved["objects"], moved["replaced"]) == (planned["objects"], planned["replaced"]) == (2, 1)
+    assert (stored("p/a"), stored("p/old/a")) == (b"p/a", b"p/old/a")
     assert (moved["job"] is None) == (not on_jobs)
     for one in plan:
         source, target = (one[side].removeprefix(url) for side in ["from", "to"])

@@ -85,7 +85,7 @@ def test_the_mount_of_the_readme(clone):
     start, own, _, _, mount, _ = readme()
     with second_terminal(clone, start) as terminal:
         terminal(own)
-        assert "README.md" in terminal(f"trap 'fusermount -uz ~/first || umount -l ~/first' EXIT\n{mount}")
+        assert "README.md" in terminal(f"trap '! mountpoint -q ~/first || umount -l ~/first' EXIT\n{mount}")
 
 
 def test_the_development_server_of_the_readme(clone):

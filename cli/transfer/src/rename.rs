@@ -110,6 +110,13 @@ impl MoveOrder<'_> {
         Ok(())
     }
 
+    /// The move of a folder into its subfolder replaces only folder markers, because the other objects there belong to the
+    /// folder that is being moved.
+    fn may_replace(&self, to: &ObjectName) -> bool {
+        let is_inward = self.from.is_folder() && self.to.key.starts_with(&self.from.key);
+        self.overwrites && (to.is_folder() || !is_inward)
+    }
+
     /// Returns whether an object was replaced. Other S3 stores do not tell.
     fn rename(&self, from: &ObjectName, to: &ObjectName) -> Result<Option<bool>> {
         let token = random_text() + &random_text();
@@ -122,7 +129,7 @@ impl MoveOrder<'_> {
                     from_if_match: None,
                 }),
                 if_match: None,
-                if_none_match: (!self.overwrites).then(|| "*".to_owned()),
+                if_none_match: (!self.may_replace(to)).then(|| "*".to_owned()),
             };
             let commit = Commit::new(Some(token), &[operation]);
             let answer = self
@@ -138,7 +145,7 @@ impl MoveOrder<'_> {
             // destination if it did not refuse the class.
             ("x-amz-storage-class".into(), "UNCHANGED".into()),
         ]);
-        if !self.overwrites {
+        if !self.may_replace(to) {
             headers.insert("if-none-match".into(), "*".into());
         }
         let path = format!("{}?renameObject=", to.path());

@@ -121,7 +121,7 @@ impl MoveOrder<'_> {
     /// Returns what a rename to this name would return.
     fn would_replace(&self, from: &ObjectName, to: &ObjectName) -> Result<Option<bool>> {
         match self.exists(to)? {
-            Some(true) if !self.overwrites => Err(TransferError::new(NAME_TAKEN, "")),
+            Some(true) if !self.may_replace(to) => Err(TransferError::new(NAME_TAKEN, "")),
             Some(true) if self.would_lose_encryption(from, to)? => Err(TransferError::new(
                 format!("it is not encrypted, so it does not replace the encrypted object {to}"),
                 "copy it with `cairn cp`",

@@ -205,6 +205,10 @@ impl<'a> MoveOrder<'a> {
         let (from, to) = (self.object(&listed.key), self.object(&key));
         match step(&from, &to) {
             Ok(replaced) => Ok(Outcome::Moved(MovedObject { from, to, replaced })),
+            Err(error) if error.what == NAME_TAKEN && self.overwrites => Err(TransferError::new(
+                "InvalidArgument",
+                "the new name belongs to another object inside the folder that is being moved. Move or delete that object first",
+            )),
             Err(error) if error.what == NAME_TAKEN => Ok(Outcome::Stays),
             Err(error) if error.what == NO_SOURCE => Ok(Outcome::Unaffected),
             Err(error) => Err(error),

@@ -146,6 +146,11 @@ fn the_dry_run_of_a_folder_names_what_the_move_does() {
             let started = order(&store, from, to, overwrites).start_folder();
             let moved = started.and_then(StartedMove::finish);
             let lost = check_plan(&plan, &before, &bucket);
+            let mut replacing = plan.iter().filter(|one| one.replaced == Some(true));
+            assert!(
+                replacing.all(|one| !one.to.key.starts_with(from)),
+                "{from} to {to}: {before:?}"
+            );
             let counts = |one: MovedFolder| {
                 (
                     one.objects,

@@ -22,7 +22,7 @@ use crate::{Step, Tally, Work};
 pub(super) struct Specification {
     objects: Objects,
     to: Target,
-    /// Whether objects at the new names are replaced. Objects inside the folder that is being moved never are.
+    /// Whether objects at the new names are replaced. Inside the folder that is being moved, only folder markers are.
     #[serde(default = "super::copy::yes")]
     overwrite: bool,
 }
@@ -51,8 +51,9 @@ fn new_name(key: &str, from: &str, to: &str) -> Result<Option<ObjectKey>, S3Erro
 }
 
 impl Specification {
-    fn may_replace(&self) -> bool {
-        self.overwrite && !self.to.prefix.starts_with(&self.objects.prefix)
+    fn may_replace(&self, key: &ObjectKey) -> bool {
+        let marks_folder = key.as_str().ends_with('/');
+        self.overwrite && (marks_folder || !self.to.prefix.starts_with(&self.objects.prefix))
     }
 
     /// Skips an object whose new name is taken if the user has asked for that, and otherwise explains the failure.
@@ -75,7 +76,7 @@ impl Specification {
         Ok(CommitOperation {
             key: key.map_err(Outcome::Failed)?.ok_or(Outcome::Unrelated)?,
             conditions: ReadConditions {
-                if_none_match: (!self.may_replace()).then_some(EtagMatch::Any),
+                if_none_match: (!self.may_replace(&item.key)).then_some(EtagMatch::Any),
                 ..ReadConditions::default()
             },
             action: CommitAction::Rename(CommitSource::new(item.key.clone())),
