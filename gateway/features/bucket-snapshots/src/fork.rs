@@ -2,6 +2,7 @@
 
 use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
+use cairn_model::format_version::LEVEL_OF_SAFE_DEFAULTS;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::Resource;
 use cairn_service::buckets::SourceBucket;
@@ -15,8 +16,8 @@ impl BucketSnapshots<'_> {
     /// that fails, the empty bucket is deleted, so that the request can be repeated.
     ///
     /// # Errors
-    /// `BucketAlreadyExists`, also for a bucket of the caller, `InvalidRequest` if the Deny statements cannot be copied, and
-    /// the errors of `submission`.
+    /// `BucketAlreadyExists`, also for a bucket of the caller, `InvalidRequest` if the Deny statements cannot be copied,
+    /// `NotImplemented` during an upgrade, and the errors of `submission`.
     pub async fn fork<T, E: From<S3Error>>(
         &self,
         name: &str,
@@ -25,6 +26,11 @@ impl BucketSnapshots<'_> {
         submission: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         self.service.snapshot_id(&self.access, name, "").await?;
+        // A gateway of an older release would serve a part of the fork.
+        let views = &self.service.path.views;
+        views
+            .require_level(LEVEL_OF_SAFE_DEFAULTS, "Forks", "this request is refused")
+            .await?;
         let bucket = self.create_target(name, to, job).await?;
         let submitted = submission.await;
         if submitted.is_err() {
@@ -99,7 +105,8 @@ fn explain(refused: CommitError, to: &BucketName) -> S3Error {
 
 #[cfg(test)]
 mod tests {
-    use cairn_service_testing::TestGateway;
+    use cairn_fakes::keyspace::cluster::ClusterKey;
+    use cairn_service_testing::{TestGateway, new_metadata};
 
     use super::*;
 
@@ -127,5 +134,23 @@ mod tests {
             assert_eq!(error.code(), code);
             assert_eq!(gateway.service.bucket(&to).await.unwrap().is_some(), exists);
         }
+    }
+
+    #[tokio::test]
+    async fn a_fork_is_refused_during_an_upgrade() {
+        let metadata = new_metadata();
+        metadata.change_row(&ClusterKey, |row| row.level = LEVEL_OF_SAFE_DEFAULTS - 1);
+        let gateway = TestGateway::over(metadata, 1);
+        gateway.create_versioned_bucket("photos").await;
+        let root = gateway.root().await;
+        let snapshots = BucketSnapshots::open(&gateway.service, &root, "photos", None)
+            .await
+            .unwrap();
+        snapshots.create("monday").await.unwrap();
+        let to = BucketName::parse("trial").unwrap();
+        let submission = async { Ok::<_, S3Error>(()) };
+        let forked = snapshots.fork("monday", &to, "job", submission).await;
+        assert_eq!(forked.unwrap_err().code(), Code::NotImplemented);
+        assert!(gateway.service.bucket(&to).await.unwrap().is_none());
     }
 }

@@ -144,6 +144,9 @@ fn explained(error: CommitError) -> SiteError {
                 "until all sites are upgraded, a bucket with snapshots cannot be shared; delete {detail} first"
             )
         }
+        Refusal::TooSoon => {
+            format!("the bucket is a fork that is still being filled; wait for the job {detail}")
+        }
         Refusal::TooMany => format!(
             "{} buckets are being shared; wait until one is complete",
             limits::SITE_SHARINGS_MAX

@@ -33,8 +33,8 @@ pub(super) fn begin(
     set(txn, shared, stamp, &fork)
 }
 
-/// Changes the setting. A fork that is shared only after its creation does not get the setting while a peer is of an older
-/// release, because that peer would stop merging at the setting.
+/// Changes the setting. A peer of an older release would stop merging at the setting, so a fork that was shared after
+/// its job had failed does not get the setting when the job is resumed.
 pub(super) fn set(
     txn: &Transaction<'_>,
     shared: &mut Shared,

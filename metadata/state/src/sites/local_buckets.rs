@@ -278,6 +278,10 @@ pub(super) fn share(
     if !bucket.is_local {
         return Ok(Reply::default());
     }
+    // Other sites would serve a part of the fork: an older release at once, and any release if the job ended before the sharing.
+    if !bucket.fork_job.is_empty() {
+        return Err(Stop::Refused(Refusal::TooSoon, bucket.fork_job));
+    }
     let progress = stored_progress(txn)?;
     require_level_of_peers(txn, LEVEL_OF_BUCKET_SHARING, Refusal::OlderSite)?;
     let with_snapshots =

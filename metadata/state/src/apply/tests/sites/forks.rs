@@ -190,3 +190,28 @@ fn a_fork_is_refused_until_all_sites_are_upgraded() {
     assert_eq!(all.each_ref().map(served), [Some(1); 2]);
     assert_equal(&all);
 }
+
+#[test]
+fn a_local_fork_is_shared_only_after_its_job_has_ended() {
+    for level_of_peer in [FEATURE_LEVEL, 27] {
+        let mut all = joined_at([FEATURE_LEVEL, level_of_peer]);
+        let command = CreateBucket {
+            name: FORK.into(),
+            owner: "alice".into(),
+            fork_job: JOB.into(),
+            is_local: true,
+            ..CreateBucket::default()
+        };
+        run(&mut all[0], Command::CreateBucket(command));
+        submit(&mut all[0]);
+        all[0].put(FORK, "a", &[]);
+        let sharing = sites(Change::Share(all[0].id(FORK)));
+        let refused = all[0].run(sharing.clone());
+        assert_eq!(refused.refusal(), Refusal::TooSoon);
+        assert_eq!(refused.detail, JOB);
+        end_job(&mut all[0]);
+        run(&mut all[0], sharing);
+        converge(&mut all);
+        assert_eq!(all.each_ref().map(served), [Some(1); 2]);
+    }
+}
