@@ -477,8 +477,11 @@ reserved_kib() {
 
 # du includes what a server has reserved in advance, which reads as zeros. The objects are random.
 data_kib() {
-  local bytes
-  bytes=$(find "$1/shards/segments" -type f -exec cat {} + | tr -d '\0' | wc -c)
+  local bytes deadline=$((SECONDS + PATIENCE))
+  # Compaction can remove a segment during the count.
+  until bytes=$(find "$1/shards/segments" -type f -exec cat {} + | tr -d '\0' | wc -c); do
+    ((SECONDS < deadline)) || fail "the segments of $1 cannot be read"
+  done
   echo $((bytes / 1024))
 }
 
