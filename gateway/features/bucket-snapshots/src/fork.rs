@@ -95,7 +95,7 @@ fn explain(refused: CommitError, to: &BucketName) -> S3Error {
         }
         Refusal::TooSoon => {
             let message = format!(
-                "The site {detail} runs an older release, which would serve the fork before it is complete. Upgrade that site first."
+                "The site {detail} has not reported feature level {LEVEL_OF_SAFE_DEFAULTS}, so it would serve the fork before it is complete. A site reports that level about 30 seconds after its upgrade."
             );
             S3Error::because(Code::InvalidBucketState, message)
         }
