@@ -3,7 +3,7 @@
 //! | to keep | a store needs |
 //! |---|---|
 //! | reads | k shards of every stored chunk, and a majority of the voters, each with a copy of the metadata |
-//! | uploads | also a partition of each storage class that [`writable`] accepts |
+//! | uploads | also a partition of each storage class that [`writable()`] accepts |
 //! | data | k shards of every stored chunk, and one voter of every majority |
 //!
 //! The status, the health checks and `ok-to-stop` differ only in their evidence: the last reports, the gateway's own calls,

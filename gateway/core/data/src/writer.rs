@@ -131,7 +131,7 @@ pub struct Written {
     pub crc64nvme: u64,
     /// The id of an encrypted body, or empty.
     pub body: Bytes,
-    /// Identifies the bytes of the body, see [`content_digest`](crate::content_digest). It can be empty.
+    /// Identifies the bytes of the body, see [`content_digest`]. It can be empty.
     pub digest: Bytes,
 }
 

@@ -25,7 +25,7 @@ pub struct CompleteMultipartUpload {
     /// The conditions under which the object is written.
     pub conditions: WriteConditions,
     /// The checksum that the object must have, as text: base64, followed by `-` and the number of
-    /// parts if it is composite. The caller compares it with [`ObjectChecksum::to_text`] and
+    /// parts if it is composite. The caller compares it with `ObjectChecksum::to_text` and
     /// returns `BadDigest` if it differs.
     pub checksum: Option<(Algorithm, String)>,
     /// The checksum type that the upload must have.

@@ -1,7 +1,6 @@
 //! `PUT /bucket/key?partNumber&uploadId` with `x-amz-copy-source`.
 //!
-//! The response is rendered by
-//! [`CopyOutput::into_part_response`](super::copy_object::CopyOutput::into_part_response).
+//! The response is rendered by [`super::copy_object::render_part`].
 
 use super::upload_part::UploadPart;
 use crate::conditions::{self, ReadConditions};
