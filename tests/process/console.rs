@@ -65,6 +65,8 @@ fn keep_picture(browser: &Browser, name: &str) {
     let Some(folder) = std::env::var_os("CAIRN_PICTURES") else {
         return;
     };
+    // The notice of an earlier step would be in the picture.
+    browser.find("//body[not(.//*[@role='status'][contains(., 'Restored')])]");
     let picture = STANDARD.decode(browser.picture());
     let picture = picture.expect("the picture is in base64");
     std::fs::write(Path::new(&folder).join(name), picture).expect("the folder is writable");
