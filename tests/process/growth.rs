@@ -93,7 +93,6 @@ fn a_full_store_grows(mebibytes: u32, object_len: usize, deadline: &TestDeadline
     let mut stock = Stock::new(&server.client, object_len);
     stock.fill(&server.client);
     let before = stock.shard_bytes();
-    let old_room: u64 = disks.usable().iter().take(3).sum();
     server.stop();
 
     site.directories = disks.paths();
@@ -109,8 +108,7 @@ fn a_full_store_grows(mebibytes: u32, object_len: usize, deadline: &TestDeadline
         looks += 1;
         settled(&server, 5)
     });
-    // The journal may have grown on the old disks meanwhile, and then the store gains less than the new disks have.
-    let new_room = disks.usable().iter().sum::<u64>() - old_room;
+    let new_room = disks.usable().iter().skip(3).sum();
     fill_to_target(&server, &mut stock, before, new_room, deadline.left());
     stock.compare_all(&server.client);
     server.stop();

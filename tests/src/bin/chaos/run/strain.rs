@@ -69,8 +69,7 @@ impl Run<'_> {
         let uploads = self.upload(self.servers(Some(machine)), UPLOADERS, UPLOAD_LENGTH);
         self.until_diagnosed(&self.machine_part(machine))?;
         let mut slow = self.count(&uploads)?;
-        // The status says that data is unprotected: the slow machine's own uploads may have reached only one other machine.
-        self.stop(machine, Stop::Kill, Promise::Nothing)?;
+        self.stop(machine, Stop::Kill, Promise::Everything)?;
         let dead = self.count(&uploads)?;
         self.start(machine, Promise::Nothing)?;
         if rules::slow_link(slow, dead).is_err() {
