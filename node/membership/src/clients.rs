@@ -125,6 +125,11 @@ impl ShardRoutes for DiskClients {
             .is_some_and(|holder| self.peers.network.is_slow(holder))
     }
 
+    fn suspects_own_port(&self, disk: DiskId) -> bool {
+        let holder = self.peers.members.holder(disk);
+        holder.is_some_and(|holder| self.peers.network.suspects_own_port(holder))
+    }
+
     fn is_back_since(&self, disk: DiskId, moment: Duration) -> bool {
         // The network does not watch this process, which is never away.
         let holder = self.peers.members.holder(disk);

@@ -40,6 +40,11 @@ pub trait PeerNetwork: Debug + Send + Sync {
         false
     }
 
+    /// Whether the network port of this machine may be the reason why calls to `node` time out.
+    fn suspects_own_port(&self, _node: NodeId) -> bool {
+        false
+    }
+
     /// Whether `node` is refused, because its release is too old.
     fn is_outdated(&self, _node: NodeId) -> bool {
         false

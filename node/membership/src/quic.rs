@@ -62,6 +62,10 @@ impl PeerNetwork for QuicNetwork {
         self.pool.is_slow(node)
     }
 
+    fn suspects_own_port(&self, node: NodeId) -> bool {
+        self.pool.suspects_own_port(node)
+    }
+
     fn is_back_since(&self, node: NodeId, moment: Duration) -> bool {
         self.pool.is_back_since(node, moment)
     }

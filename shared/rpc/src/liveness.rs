@@ -10,6 +10,8 @@ pub const PING_TIMEOUT: Duration = Duration::from_secs(1);
 const ABSENT_AFTER: Duration = Duration::from_millis(750);
 /// A member without an answer for this time counts as unreachable.
 const UNREACHABLE_AFTER: Duration = Duration::from_millis(1_600);
+/// A port that still passes data does not lose all pings to a member for this long.
+const GONE_AFTER: Duration = Duration::from_secs(10);
 
 const _: () = assert!(
     PING_EVERY.as_millis() < ABSENT_AFTER.as_millis()
@@ -61,12 +63,32 @@ impl LastAnswer {
     pub fn is_back_since(&self, moment: Duration) -> bool {
         self.back.is_some_and(|back| back > moment)
     }
+
+    /// Whether the caller's own network port may be the reason why calls to this member time out. Only the pings to the
+    /// `reachable` members on other machines can clear the port.
+    ///
+    /// A queue or a little loss stalls TCP for seconds while all pings are answered. Only a much worse port loses pings.
+    pub fn suspects_own_port(
+        &self,
+        now: Duration,
+        mut reachable: impl Iterator<Item = LatePings>,
+    ) -> bool {
+        let silent = now.saturating_sub(self.at);
+        if silent <= ABSENT_AFTER {
+            reachable.all(|pings| pings.delayed != 0)
+        } else {
+            // One late response can be a pause of either process.
+            silent < GONE_AFTER && reachable.all(|pings| pings.late.count_ones() > 1)
+        }
+    }
 }
 
 /// Which of the last 32 responses of a member to pings were late.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LatePings {
     late: u32,
+    /// The responses that have waited in a queue, or were sent again. They include the late responses.
+    delayed: u32,
     is_slow: bool,
     /// Whether the member was to blame when it was last late and could be compared.
     was_to_blame: bool,
@@ -74,10 +96,13 @@ pub struct LatePings {
 
 impl LatePings {
     const LATE_AFTER: Duration = Duration::from_millis(200);
+    /// QUIC sends a lost packet again after at least this time.
+    const DELAYED_AFTER: Duration = Duration::from_millis(25);
 
     /// Records a response, or a timeout of a member that is still reachable.
     pub fn note(&mut self, took: Duration) {
         self.late = self.late << 1 | u32::from(took >= Self::LATE_AFTER);
+        self.delayed = self.delayed << 1 | u32::from(took >= Self::DELAYED_AFTER);
     }
 
     /// Compares the member with the `others` that are reachable. If most of them are late too, the caller itself may be slow.
@@ -140,6 +165,37 @@ mod tests {
             backs(&[(1_020, 1), (1_600, 1), (1_590, 1), (2_050, 1)]),
             [1_020]
         );
+    }
+
+    #[test]
+    fn timeouts_count_against_a_member_only_if_pings_clear_the_own_port() {
+        let pings = |took: &[u64]| {
+            let mut pings = LatePings::default();
+            took.iter().for_each(|took| pings.note(millis(*took)));
+            pings
+        };
+        let (prompt, queued) = (pings(&[1, 1, 1]), pings(&[1, 120, 1]));
+        let (paused, lossy) = (pings(&[1, 900, 1]), pings(&[400, 1, 900]));
+        let recovered = pings(&[[900; 32], [1; 32]].concat());
+        for (silent, reachable, is_suspect) in [
+            (400, vec![prompt, prompt], false),
+            (400, vec![lossy, prompt], false),
+            (400, vec![recovered, recovered], false),
+            (400, vec![queued, queued], true),
+            (1_000, vec![queued, queued], false),
+            (2_000, vec![paused], false),
+            (2_000, vec![lossy, prompt], false),
+            (2_000, vec![lossy], true),
+            (2_000, vec![], true),
+            (10_000, vec![lossy], false),
+        ] {
+            let member = LastAnswer::new(Duration::ZERO);
+            assert_eq!(
+                member.suspects_own_port(millis(silent), reachable.iter().copied()),
+                is_suspect,
+                "silent for {silent} ms among {reachable:?}"
+            );
+        }
     }
 
     #[test]

@@ -61,6 +61,11 @@ pub trait ShardRoutes: Send + Sync + std::fmt::Debug {
         false
     }
 
+    /// Whether the network port of this machine may be the reason why calls to the disk time out.
+    fn suspects_own_port(&self, _disk: DiskId) -> bool {
+        false
+    }
+
     /// Returns how far the disk is. Readers prefer near disks. This is only a hint.
     fn distance(&self, _disk: DiskId) -> Distance {
         Distance::Far

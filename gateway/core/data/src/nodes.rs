@@ -71,6 +71,8 @@ struct Down {
     is_write: bool,
     /// Whether the last write failed because the process of the disk had no file descriptor left.
     lacks_descriptors: bool,
+    /// Whether the calls have only timed out, and the gateway's own port may have been the reason.
+    is_excused: bool,
     /// When the failed call began.
     begun: Duration,
 }
@@ -162,13 +164,24 @@ impl Nodes {
 
     /// Returns whether a fault keeps the disk from taking writes, so that it counts like a disk whose node does not answer.
     /// A disk that is late or full of shards has no such fault.
+    ///
+    /// Neither has a disk that the gateway's own port may hide. Otherwise a machine with a bad port would leave out a healthy
+    /// peer, and acknowledge chunks that depend on the faulty machine.
     pub fn is_silent(&self, disk: DiskId) -> bool {
         let is_silent = |down: Down| match down.failure {
             Failure::Late | Failure::Full => false,
             Failure::Filled | Failure::Broken => down.is_write,
-            Failure::Unwritable | Failure::Unreachable => !self.is_over(disk, &down),
+            Failure::Unwritable | Failure::Unreachable => {
+                !down.is_excused && !self.is_over(disk, &down)
+            }
         };
-        !self.routes.is_reachable(disk) || self.down.get(disk).is_some_and(is_silent)
+        (!self.routes.is_reachable(disk) && !self.suspects_own_port(disk))
+            || self.down.get(disk).is_some_and(is_silent)
+    }
+
+    /// Returns whether the gateway's own port may be the reason why calls to the disk time out.
+    pub(crate) fn suspects_own_port(&self, disk: DiskId) -> bool {
+        self.routes.suspects_own_port(disk)
     }
 
     /// Returns whether uploads or pings show that the machine of the disk is lastingly slow.
@@ -261,9 +274,15 @@ impl Nodes {
     }
 
     fn note_failure(&self, disk: DiskId, failure: Failure, is_write: bool, begun: Duration) {
+        // If a call to a reachable node fails quickly, the node or its kernel has responded.
+        let is_unanswered =
+            self.clock.monotonic() >= begun + tuning::LATE_BY || !self.routes.is_reachable(disk);
+        let is_excused =
+            failure == Failure::Unreachable && is_unanswered && self.suspects_own_port(disk);
         self.down.edit(|all| {
             if let Some(down) = all.get_mut(&disk) {
                 down.is_write |= is_write;
+                down.is_excused &= is_excused;
             }
             let before = all.get(&disk).filter(|down| !self.is_over(disk, down));
             if before.is_some_and(|down| self.counts(disk, down) && down.failure >= failure) {
@@ -280,6 +299,7 @@ impl Nodes {
                 pause,
                 failure,
                 lacks_descriptors: false,
+                is_excused,
                 is_write: is_write || before.is_some_and(|down| down.is_write),
                 begun,
             };

@@ -431,6 +431,11 @@ impl Views {
         read_lock(&self.current).clone()
     }
 
+    #[cfg(test)]
+    pub(crate) fn replace(&self, view: View) {
+        *write_lock(&self.current) = Some(Arc::new(view));
+    }
+
     /// Returns the cached view, and reads it if there is none yet.
     ///
     /// # Errors

@@ -74,6 +74,7 @@ struct State {
     /// The time at which the node of each disk became reachable again.
     back: BTreeMap<DiskId, Duration>,
     distances: BTreeMap<DiskId, Distance>,
+    is_own_port_suspect: bool,
     prepared: usize,
     dropped: usize,
     reads: usize,
@@ -127,6 +128,16 @@ impl FakeDisks {
     pub fn place(&self, index: u8, distance: Distance) {
         let mut state = self.state.lock().unwrap();
         state.distances.insert(Self::id(index), distance);
+    }
+
+    /// Lets the pings suggest that the gateway's own port is slow.
+    pub fn suspect_own_port(&self) {
+        self.state.lock().unwrap().is_own_port_suspect = true;
+    }
+
+    /// Lets the pings show that the gateway's own port is quick again.
+    pub fn clear_own_port(&self) {
+        self.state.lock().unwrap().is_own_port_suspect = false;
     }
 
     /// Sets the fault of a disk. It replaces the previous one.
@@ -243,6 +254,10 @@ impl ShardRoutes for FakeRoutes {
     fn is_back_since(&self, disk: DiskId, moment: Duration) -> bool {
         let state = self.disks.state.lock().unwrap();
         state.back.get(&disk).is_some_and(|back| *back > moment)
+    }
+
+    fn suspects_own_port(&self, _: DiskId) -> bool {
+        self.disks.state.lock().unwrap().is_own_port_suspect
     }
 
     fn distance(&self, disk: DiskId) -> Distance {

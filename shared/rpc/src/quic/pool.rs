@@ -129,6 +129,27 @@ impl Pool {
             })
     }
 
+    /// Whether the network port of this machine may be the reason why calls to a member time out.
+    #[must_use]
+    pub fn suspects_own_port(&self, node: NodeId) -> bool {
+        let (now, members) = (self.clock.monotonic(), read_lock(self.members()));
+        let is_behind_port = |member: &&Connections| {
+            !member.commands.is_on_this_machine() && !member.commands.connector.has_stopped()
+        };
+        let reachable = members
+            .values()
+            .map(|(_, member)| member)
+            .filter(is_behind_port)
+            .filter(|member| member.last_answer().is_reachable(now))
+            .map(|member| *lock(&member.late_pings));
+        let member = members.get(&node).map(|(_, member)| member);
+        // The copy releases the member's lock, which `reachable` takes again.
+        let last_answer = member
+            .filter(is_behind_port)
+            .map(|member| *member.last_answer());
+        last_answer.is_some_and(|last_answer| last_answer.suspects_own_port(now, reachable))
+    }
+
     fn compare_pings(&self, watched: &[Connections]) {
         let now = self.clock.monotonic();
         let reachable: Vec<_> = watched

@@ -156,8 +156,10 @@ impl Sealing<'_> {
     fn has_waited_enough(&self, durable: &[(DiskId, bool)], failures: &[Option<Failure>]) -> bool {
         let nodes = &self.path.nodes;
         let is_awaited = |disk| is_awaited(durable, failures, disk);
-        let has_stalled =
-            |disk| !nodes.has_completed(disk, Completed::Write, tuning::SHARD_FINISH_STALL);
+        let has_stalled = |disk| {
+            !nodes.has_completed(disk, Completed::Write, tuning::SHARD_FINISH_STALL)
+                && !nodes.suspects_own_port(disk)
+        };
         let is_away =
             |disk| nodes.counts_as_offline(disk) || (is_awaited(disk) && has_stalled(disk));
         let waited = self.path.clock.monotonic().saturating_sub(self.begun);
@@ -224,14 +226,13 @@ fn is_awaited(durable: &[(DiskId, bool)], failures: &[Option<Failure>], disk: Di
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use cairn_fakes::DiskFault;
     use cairn_model::DomainId;
-    use cairn_wire::metadata::entry::Command;
+    use cairn_wire::metadata::{self as wire, entry::Command};
 
     use super::super::{ChunkDigests, ChunkSha256, ChunkWriter};
     use super::*;
+    use crate::WriteError;
     use crate::rig::{Rig, now};
     use crate::view::View;
 
@@ -242,22 +243,26 @@ mod tests {
     };
 
     /// Opens a chunk on three machines, which share the disks equally.
-    async fn open(rig: &Rig) -> ChunkWriter {
-        let session = rig.sessions.enter().await.unwrap();
-        let domain = DomainId(rig.bucket.domain);
-        let opened = ChunkWriter::open(&rig.path, &session, domain, "", LENGTH as u64);
-        let mut writer = opened.await.unwrap();
+    async fn try_open(rig: &Rig) -> Result<ChunkWriter, WriteError> {
         let mut cluster = rig.metadata.cluster();
-        cluster.classes[0].domain = "node".to_owned();
         let per_machine = cluster.disks.len() / 3;
         for (at, disk) in cluster.disks.iter_mut().enumerate() {
             disk.node = (at / per_machine) as u64;
         }
-        let view = Arc::new(View::read(cluster).unwrap());
-        writer.rule.view = view;
-        writer.rule.placement.spread.level = cairn_model::DomainLevel::Node;
-        writer.rule.placement.spread.per_domain = per_machine;
-        writer
+        cluster.pools = cluster.pool_set().all().to_vec();
+        cluster.pools[0].rule = Some(wire::PoolRule {
+            domain: "node".to_owned(),
+            shards_per_domain: per_machine.try_into().unwrap(),
+            ..wire::PoolRule::default()
+        });
+        rig.path.views.replace(View::read(cluster).unwrap());
+        let session = rig.sessions.enter().await.unwrap();
+        let domain = DomainId(rig.bucket.domain);
+        ChunkWriter::open(&rig.path, &session, domain, "", LENGTH as u64).await
+    }
+
+    async fn open(rig: &Rig) -> ChunkWriter {
+        try_open(rig).await.unwrap()
     }
 
     /// Seals a chunk whose first machine has these two disks. Returns how long that took and how many shards are missing.
@@ -310,6 +315,54 @@ mod tests {
             assert!(took < 2 * tuning::SHARD_FINISH_STALL, "{took:?}");
             let is_mark = |command: &Command| matches!(command, Command::MarkSessionDegraded(_));
             assert!(rig.metadata.log().iter().any(is_mark));
+        }
+    }
+
+    /// Writes a chunk whose first machine has `fault` on all its disks. Returns how many shards are missing.
+    async fn write_past(rig: &Rig, fault: DiskFault) -> Result<usize, WriteError> {
+        (0..3).for_each(|disk| rig.disks.fault(disk, fault));
+        let passing = rig.let_time_pass();
+        let written = async {
+            let mut writer = try_open(rig).await?;
+            writer.push(vec![7; LENGTH].into()).await?;
+            writer.seal(DIGESTS).await
+        };
+        let written = written.await;
+        passing.abort();
+        Ok(written?.missing.len())
+    }
+
+    #[tokio::test]
+    async fn a_gateway_with_a_slow_port_does_not_leave_out_a_machine_that_times_out() {
+        let hour = Duration::from_secs(3_600);
+        for fault in [
+            DiskFault::Hangs,
+            DiskFault::TakesLate(hour),
+            DiskFault::SealsLate(hour),
+        ] {
+            let rig = Rig::new(5, 4, 9).await;
+            assert_eq!(write_past(&rig, fault).await.unwrap(), 3, "{fault:?}");
+
+            let rig = Rig::new(5, 4, 9).await;
+            rig.disks.suspect_own_port();
+            let refusal = write_past(&rig, fault).await;
+            assert!(
+                matches!(refusal, Err(WriteError::NotEnoughDisks { .. })),
+                "{fault:?}: {refusal:?}"
+            );
+            // The timeouts do not count against the machine afterwards either.
+            rig.disks.clear_own_port();
+            assert!(!rig.path.nodes.counts_as_offline(DiskId([1; 16])));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_gateway_with_a_slow_port_waits_for_late_shards_and_believes_errors() {
+        let late = DiskFault::SealsLate(2 * tuning::SHARD_FINISH_STALL);
+        for (fault, missing) in [(late, 0), (DiskFault::Away, 3), (DiskFault::FailsFinish, 3)] {
+            let rig = Rig::new(5, 4, 9).await;
+            rig.disks.suspect_own_port();
+            assert_eq!(write_past(&rig, fault).await.unwrap(), missing, "{fault:?}");
         }
     }
 

@@ -92,6 +92,12 @@ impl Nodes {
         patience: Duration,
         call: impl Future<Output = Result<T, ShardError>>,
     ) -> Result<T, ShardError> {
+        // A shorter timeout would count as a response of the node.
+        let patience = if patience < tuning::LATE_BY && self.suspects_own_port(disk) {
+            tuning::LATE_BY
+        } else {
+            patience
+        };
         let silence = self.until_silent(disk, patience, tuning::PREPARE_PATIENCE);
         tokio::select! {
             biased;
