@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_cluster::{MemberState, MemberWatch};
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::{
-    DiskRoute, Distance, MetadataGroup, MetadataService, Replica, Replicas, ShardRoutes,
+    DiskRoute, Distance, MetadataGroup, MetadataService, OwnPort, Replica, Replicas, ShardRoutes,
     ShardService,
 };
 use cairn_storage_node::{Rebuilder, StorageNode};
@@ -125,9 +125,11 @@ impl ShardRoutes for DiskClients {
             .is_some_and(|holder| self.peers.network.is_slow(holder))
     }
 
-    fn suspects_own_port(&self, disk: DiskId) -> bool {
+    fn own_port(&self, disk: DiskId) -> OwnPort {
         let holder = self.peers.members.holder(disk);
-        holder.is_some_and(|holder| self.peers.network.suspects_own_port(holder))
+        holder.map_or(OwnPort::Cleared, |holder| {
+            self.peers.network.own_port(holder)
+        })
     }
 
     fn is_back_since(&self, disk: DiskId, moment: Duration) -> bool {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cairn_boxed::boxed;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
-use cairn_rpc::{DiskRoute, MetadataError, MetadataService};
+use cairn_rpc::{DiskRoute, MetadataError, MetadataService, OwnPort};
 use cairn_storage_node::{StorageNode, upkeep};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
@@ -40,9 +40,9 @@ pub trait PeerNetwork: Debug + Send + Sync {
         false
     }
 
-    /// Whether the network port of this machine may be the reason why calls to `node` time out.
-    fn suspects_own_port(&self, _node: NodeId) -> bool {
-        false
+    /// Judges whether the network port of this machine explains the failures of calls to `node`.
+    fn own_port(&self, _node: NodeId) -> OwnPort {
+        OwnPort::Cleared
     }
 
     /// Whether `node` is refused, because its release is too old.

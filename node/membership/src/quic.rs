@@ -8,7 +8,7 @@ use cairn_boxed::boxed;
 use cairn_metadata::raft::{Member, RaftHost, RaftTransport, TransportError};
 use cairn_model::NodeId;
 use cairn_rpc::quic::{Abort, Handler, MetadataClient, Peer, Pool, ServerCall, ShardClient};
-use cairn_rpc::{DiskRoute, MetadataService};
+use cairn_rpc::{DiskRoute, MetadataService, OwnPort};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::DiskStatus;
 use cairn_world::Clock;
@@ -62,8 +62,8 @@ impl PeerNetwork for QuicNetwork {
         self.pool.is_slow(node)
     }
 
-    fn suspects_own_port(&self, node: NodeId) -> bool {
-        self.pool.suspects_own_port(node)
+    fn own_port(&self, node: NodeId) -> OwnPort {
+        self.pool.own_port(node)
     }
 
     fn is_back_since(&self, node: NodeId, moment: Duration) -> bool {

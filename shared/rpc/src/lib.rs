@@ -19,6 +19,7 @@ pub mod sockets;
 pub mod trace;
 
 pub use group::{MetadataGroup, Replica, Replicas};
+pub use liveness::OwnPort;
 pub use metadata::{MetadataError, MetadataService};
 pub use release::{DiskSlots, ReleasedShard, ShardRelease, StrayPage};
 pub use routes::{DiskRoute, Distance, ShardRoutes};

@@ -64,23 +64,40 @@ impl LastAnswer {
         self.back.is_some_and(|back| back > moment)
     }
 
-    /// Whether the caller's own network port may be the reason why calls to this member time out. Only the pings to the
-    /// `reachable` members on other machines can clear the port.
-    ///
-    /// A queue or a little loss stalls TCP for seconds while all pings are answered. Only a much worse port loses pings.
-    pub fn suspects_own_port(
+    /// Judges whether the caller's own port explains the failures of calls to this member. `reachable` has the pings to the
+    /// members on other machines that respond, and `cut_off` is the last time at which none of several did.
+    #[must_use]
+    pub fn judge_own_port(
         &self,
         now: Duration,
-        mut reachable: impl Iterator<Item = LatePings>,
-    ) -> bool {
+        reachable: &[LatePings],
+        cut_off: Option<Duration>,
+    ) -> OwnPort {
         let silent = now.saturating_sub(self.at);
-        if silent <= ABSENT_AFTER {
-            reachable.all(|pings| pings.delayed != 0)
+        // One late response can be a pause of either process.
+        let are_all_late = reachable.iter().all(|pings| pings.late.count_ones() > 1);
+        if cut_off.is_some_and(|cut_off| now < cut_off + GONE_AFTER)
+            || (are_all_late && silent < GONE_AFTER)
+        {
+            OwnPort::Failing
+        } else if silent <= ABSENT_AFTER && reachable.iter().all(|pings| pings.delayed != 0) {
+            OwnPort::Congested
         } else {
-            // One late response can be a pause of either process.
-            silent < GONE_AFTER && reachable.all(|pings| pings.late.count_ones() > 1)
+            OwnPort::Cleared
         }
     }
+}
+
+/// Which failures of calls to a member the network port of the caller's own machine can explain.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OwnPort {
+    /// None.
+    #[default]
+    Cleared,
+    /// Timeouts. A queue or a little loss stalls TCP for seconds while all pings are answered.
+    Congested,
+    /// Lost pings and broken connections too.
+    Failing,
 }
 
 /// Which of the last 32 responses of a member to pings were late.
@@ -168,7 +185,8 @@ mod tests {
     }
 
     #[test]
-    fn timeouts_count_against_a_member_only_if_pings_clear_the_own_port() {
+    fn failures_count_against_a_member_only_if_pings_clear_the_own_port() {
+        use OwnPort::{Cleared, Congested, Failing};
         let pings = |took: &[u64]| {
             let mut pings = LatePings::default();
             took.iter().for_each(|took| pings.note(millis(*took)));
@@ -177,22 +195,25 @@ mod tests {
         let (prompt, queued) = (pings(&[1, 1, 1]), pings(&[1, 120, 1]));
         let (paused, lossy) = (pings(&[1, 900, 1]), pings(&[400, 1, 900]));
         let recovered = pings(&[[900; 32], [1; 32]].concat());
-        for (silent, reachable, is_suspect) in [
-            (400, vec![prompt, prompt], false),
-            (400, vec![lossy, prompt], false),
-            (400, vec![recovered, recovered], false),
-            (400, vec![queued, queued], true),
-            (1_000, vec![queued, queued], false),
-            (2_000, vec![paused], false),
-            (2_000, vec![lossy, prompt], false),
-            (2_000, vec![lossy], true),
-            (2_000, vec![], true),
-            (10_000, vec![lossy], false),
+        for (silent, reachable, cut_off, expected) in [
+            (400, vec![prompt, prompt], None, Cleared),
+            (400, vec![lossy, prompt], None, Cleared),
+            (400, vec![recovered, recovered], None, Cleared),
+            (400, vec![queued, lossy], None, Congested),
+            (400, vec![lossy, lossy], None, Failing),
+            (1_000, vec![queued, queued], None, Cleared),
+            (2_000, vec![paused], None, Cleared),
+            (2_000, vec![lossy, prompt], None, Cleared),
+            (2_000, vec![lossy], None, Failing),
+            (2_000, vec![], None, Failing),
+            (10_000, vec![lossy], None, Cleared),
+            (60_000, vec![prompt], Some(55_000), Failing),
+            (60_000, vec![prompt], Some(50_000), Cleared),
         ] {
             let member = LastAnswer::new(Duration::ZERO);
             assert_eq!(
-                member.suspects_own_port(millis(silent), reachable.iter().copied()),
-                is_suspect,
+                member.judge_own_port(millis(silent), &reachable, cut_off.map(millis)),
+                expected,
                 "silent for {silent} ms among {reachable:?}"
             );
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_model::DiskId;
 
-use crate::{ShardInventory, ShardRebuild, ShardRelease, ShardService};
+use crate::{OwnPort, ShardInventory, ShardRebuild, ShardRelease, ShardService};
 
 /// The services of one disk.
 #[derive(Clone, Debug)]
@@ -61,9 +61,9 @@ pub trait ShardRoutes: Send + Sync + std::fmt::Debug {
         false
     }
 
-    /// Whether the network port of this machine may be the reason why calls to the disk time out.
-    fn suspects_own_port(&self, _disk: DiskId) -> bool {
-        false
+    /// Judges whether the network port of this machine explains the failures of calls to the disk.
+    fn own_port(&self, _disk: DiskId) -> OwnPort {
+        OwnPort::Cleared
     }
 
     /// Returns how far the disk is. Readers prefer near disks. This is only a hint.

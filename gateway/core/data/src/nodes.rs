@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_model::DiskId;
-use cairn_rpc::{Distance, ShardError, ShardRoutes, ShardService};
+use cairn_rpc::{Distance, OwnPort, ShardError, ShardRoutes, ShardService};
 use cairn_world::{Clock, Errno, ErrorMessage, buggify, errno_of, lock};
 
 pub(crate) use self::backlog::{Backlog, slow_shards};
@@ -71,7 +71,7 @@ struct Down {
     is_write: bool,
     /// Whether the last write failed because the process of the disk had no file descriptor left.
     lacks_descriptors: bool,
-    /// Whether the calls have only timed out, and the gateway's own port may have been the reason.
+    /// Whether the gateway's own port may have been the reason for all failed calls.
     is_excused: bool,
     /// When the failed call began.
     begun: Duration,
@@ -181,7 +181,7 @@ impl Nodes {
 
     /// Returns whether the gateway's own port may be the reason why calls to the disk time out.
     pub(crate) fn suspects_own_port(&self, disk: DiskId) -> bool {
-        self.routes.suspects_own_port(disk)
+        self.routes.own_port(disk) != OwnPort::Cleared
     }
 
     /// Returns whether uploads or pings show that the machine of the disk is lastingly slow.
@@ -274,11 +274,13 @@ impl Nodes {
     }
 
     fn note_failure(&self, disk: DiskId, failure: Failure, is_write: bool, begun: Duration) {
-        // If a call to a reachable node fails quickly, the node or its kernel has responded.
-        let is_unanswered =
-            self.clock.monotonic() >= begun + tuning::LATE_BY || !self.routes.is_reachable(disk);
-        let is_excused =
-            failure == Failure::Unreachable && is_unanswered && self.suspects_own_port(disk);
+        let is_excused = failure == Failure::Unreachable
+            && match self.routes.own_port(disk) {
+                OwnPort::Cleared => false,
+                // A quick failure is a response of the node or of its kernel.
+                OwnPort::Congested => self.clock.monotonic() >= begun + tuning::LATE_BY,
+                OwnPort::Failing => true,
+            };
         self.down.edit(|all| {
             if let Some(down) = all.get_mut(&disk) {
                 down.is_write |= is_write;

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{
-    DiskRoute, Distance, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead, ShardReceipt,
-    ShardRoutes, ShardService, ShardTrailer, ShardUpload,
+    DiskRoute, Distance, OwnPort, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead,
+    ShardReceipt, ShardRoutes, ShardService, ShardTrailer, ShardUpload,
 };
 use cairn_world::Clock as _;
 use crc_fast::CrcAlgorithm::Crc32Iscsi;
@@ -74,7 +74,7 @@ struct State {
     /// The time at which the node of each disk became reachable again.
     back: BTreeMap<DiskId, Duration>,
     distances: BTreeMap<DiskId, Distance>,
-    is_own_port_suspect: bool,
+    own_port: OwnPort,
     prepared: usize,
     dropped: usize,
     reads: usize,
@@ -130,14 +130,9 @@ impl FakeDisks {
         state.distances.insert(Self::id(index), distance);
     }
 
-    /// Lets the pings suggest that the gateway's own port is slow.
-    pub fn suspect_own_port(&self) {
-        self.state.lock().unwrap().is_own_port_suspect = true;
-    }
-
-    /// Lets the pings show that the gateway's own port is quick again.
-    pub fn clear_own_port(&self) {
-        self.state.lock().unwrap().is_own_port_suspect = false;
+    /// Sets what the pings say about the gateway's own port.
+    pub fn set_own_port(&self, port: OwnPort) {
+        self.state.lock().unwrap().own_port = port;
     }
 
     /// Sets the fault of a disk. It replaces the previous one.
@@ -256,8 +251,8 @@ impl ShardRoutes for FakeRoutes {
         state.back.get(&disk).is_some_and(|back| *back > moment)
     }
 
-    fn suspects_own_port(&self, _: DiskId) -> bool {
-        self.disks.state.lock().unwrap().is_own_port_suspect
+    fn own_port(&self, _: DiskId) -> OwnPort {
+        self.disks.state.lock().unwrap().own_port
     }
 
     fn distance(&self, disk: DiskId) -> Distance {

@@ -18,7 +18,7 @@ use super::endpoint::Endpoint;
 use super::paths::BrokenLink;
 use super::peer::RemotePeer;
 use super::relay;
-use crate::liveness::{LastAnswer, LatePings, PING_EVERY, PING_TIMEOUT};
+use crate::liveness::{LastAnswer, LatePings, OwnPort, PING_EVERY, PING_TIMEOUT};
 
 /// The connections to one member. They are established when they are first used.
 #[derive(Clone, Debug)]
@@ -38,13 +38,19 @@ pub struct Connections {
 pub struct Pool {
     endpoint: Arc<Endpoint>,
     clock: Arc<dyn Clock>,
+    /// The last time at which none of several members on other machines responded.
+    cut_off: Mutex<Option<Duration>>,
 }
 
 impl Pool {
     /// Creates a pool that connects through `endpoint`. An endpoint has at most one pool.
     #[must_use]
     pub fn new(endpoint: Arc<Endpoint>, clock: Arc<dyn Clock>) -> Self {
-        Self { endpoint, clock }
+        Self {
+            endpoint,
+            clock,
+            cut_off: Mutex::default(),
+        }
     }
 
     /// The endpoint keeps the members, because it relays connections to them.
@@ -129,25 +135,30 @@ impl Pool {
             })
     }
 
-    /// Whether the network port of this machine may be the reason why calls to a member time out.
+    /// Judges whether the network port of this machine explains the failures of calls to a member.
     #[must_use]
-    pub fn suspects_own_port(&self, node: NodeId) -> bool {
+    pub fn own_port(&self, node: NodeId) -> OwnPort {
         let (now, members) = (self.clock.monotonic(), read_lock(self.members()));
-        let is_behind_port = |member: &&Connections| {
-            !member.commands.is_on_this_machine() && !member.commands.connector.has_stopped()
+        let Some((_, member)) = members.get(&node).filter(|(_, one)| one.is_behind_port()) else {
+            return OwnPort::Cleared;
         };
-        let reachable = members
+        let reachable: Vec<LatePings> = members
             .values()
-            .map(|(_, member)| member)
-            .filter(is_behind_port)
-            .filter(|member| member.last_answer().is_reachable(now))
-            .map(|member| *lock(&member.late_pings));
-        let member = members.get(&node).map(|(_, member)| member);
-        // The copy releases the member's lock, which `reachable` takes again.
-        let last_answer = member
-            .filter(is_behind_port)
-            .map(|member| *member.last_answer());
-        last_answer.is_some_and(|last_answer| last_answer.suspects_own_port(now, reachable))
+            .filter(|(_, other)| other.is_behind_port() && other.last_answer().is_reachable(now))
+            .map(|(_, other)| *lock(&other.late_pings))
+            .collect();
+        let cut_off = *lock(&self.cut_off);
+        member
+            .last_answer()
+            .judge_own_port(now, &reachable, cut_off)
+    }
+
+    fn note_cut_off(&self, watched: &[Connections]) {
+        let now = self.clock.monotonic();
+        let remote = || watched.iter().filter(|member| member.is_behind_port());
+        if remote().count() > 1 && !remote().any(|member| member.last_answer().is_reachable(now)) {
+            *lock(&self.cut_off) = Some(now);
+        }
     }
 
     fn compare_pings(&self, watched: &[Connections]) {
@@ -218,6 +229,7 @@ impl Pool {
                     .collect()
             };
             self.compare_pings(&all);
+            self.note_cut_off(&all);
             for connections in all {
                 let clock = Arc::clone(&self.clock);
                 tokio::spawn(async move { connections.ping(number, clock.as_ref()).await });
@@ -238,6 +250,11 @@ impl Connections {
             Channel::Commands => &self.commands,
             Channel::Consensus => &self.consensus,
         }
+    }
+
+    /// Whether the member's silence may be due to the network port of this machine.
+    fn is_behind_port(&self) -> bool {
+        !self.commands.is_on_this_machine() && !self.commands.connector.has_stopped()
     }
 
     fn last_answer(&self) -> MutexGuard<'_, LastAnswer> {

@@ -228,6 +228,7 @@ fn is_awaited(durable: &[(DiskId, bool)], failures: &[Option<Failure>], disk: Di
 mod tests {
     use cairn_fakes::DiskFault;
     use cairn_model::DomainId;
+    use cairn_rpc::OwnPort;
     use cairn_wire::metadata::{self as wire, entry::Command};
 
     use super::super::{ChunkDigests, ChunkSha256, ChunkWriter};
@@ -333,35 +334,41 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_gateway_with_a_slow_port_does_not_leave_out_a_machine_that_times_out() {
+    async fn a_gateway_leaves_out_no_machine_for_failures_that_its_own_port_explains() {
         let hour = Duration::from_secs(3_600);
-        for fault in [
-            DiskFault::Hangs,
-            DiskFault::TakesLate(hour),
-            DiskFault::SealsLate(hour),
+        for (fault, port) in [
+            (DiskFault::Hangs, OwnPort::Congested),
+            (DiskFault::TakesLate(hour), OwnPort::Congested),
+            (DiskFault::SealsLate(hour), OwnPort::Congested),
+            (DiskFault::Hangs, OwnPort::Failing),
+            (DiskFault::Away, OwnPort::Failing),
         ] {
             let rig = Rig::new(5, 4, 9).await;
             assert_eq!(write_past(&rig, fault).await.unwrap(), 3, "{fault:?}");
 
             let rig = Rig::new(5, 4, 9).await;
-            rig.disks.suspect_own_port();
+            rig.disks.set_own_port(port);
             let refusal = write_past(&rig, fault).await;
             assert!(
                 matches!(refusal, Err(WriteError::NotEnoughDisks { .. })),
-                "{fault:?}: {refusal:?}"
+                "{fault:?}, {port:?}: {refusal:?}"
             );
-            // The timeouts do not count against the machine afterwards either.
-            rig.disks.clear_own_port();
+            // The failures do not count against the machine afterwards either.
+            rig.disks.set_own_port(OwnPort::Cleared);
             assert!(!rig.path.nodes.counts_as_offline(DiskId([1; 16])));
         }
     }
 
     #[tokio::test]
-    async fn a_gateway_with_a_slow_port_waits_for_late_shards_and_believes_errors() {
+    async fn a_gateway_with_a_bad_port_waits_for_late_shards_and_believes_responses() {
         let late = DiskFault::SealsLate(2 * tuning::SHARD_FINISH_STALL);
-        for (fault, missing) in [(late, 0), (DiskFault::Away, 3), (DiskFault::FailsFinish, 3)] {
+        for (fault, port, missing) in [
+            (late, OwnPort::Congested, 0),
+            (DiskFault::Away, OwnPort::Congested, 3),
+            (DiskFault::FailsFinish, OwnPort::Failing, 3),
+        ] {
             let rig = Rig::new(5, 4, 9).await;
-            rig.disks.suspect_own_port();
+            rig.disks.set_own_port(port);
             assert_eq!(write_past(&rig, fault).await.unwrap(), missing, "{fault:?}");
         }
     }
