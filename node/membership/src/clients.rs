@@ -132,6 +132,12 @@ impl ShardRoutes for DiskClients {
         })
     }
 
+    fn note_timeout(&self, disk: DiskId) {
+        if let Some(holder) = self.peers.members.holder(disk) {
+            self.peers.network.note_timeout(holder);
+        }
+    }
+
     fn is_back_since(&self, disk: DiskId, moment: Duration) -> bool {
         // The network does not watch this process, which is never away.
         let holder = self.peers.members.holder(disk);

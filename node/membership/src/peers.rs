@@ -45,6 +45,9 @@ pub trait PeerNetwork: Debug + Send + Sync {
         OwnPort::Cleared
     }
 
+    /// Records that a call for a shard on `node` has timed out.
+    fn note_timeout(&self, _node: NodeId) {}
+
     /// Whether `node` is refused, because its release is too old.
     fn is_outdated(&self, _node: NodeId) -> bool {
         false

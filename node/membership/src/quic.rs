@@ -66,6 +66,10 @@ impl PeerNetwork for QuicNetwork {
         self.pool.own_port(node)
     }
 
+    fn note_timeout(&self, node: NodeId) {
+        self.pool.note_timeout(node);
+    }
+
     fn is_back_since(&self, node: NodeId, moment: Duration) -> bool {
         self.pool.is_back_since(node, moment)
     }

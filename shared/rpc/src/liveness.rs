@@ -75,9 +75,9 @@ impl LastAnswer {
     ) -> OwnPort {
         let silent = now.saturating_sub(self.at);
         // One late response can be a pause of either process.
-        let are_all_late = reachable.iter().all(|pings| pings.late.count_ones() > 1);
+        let is_late = |pings: &LatePings| pings.late.count_ones() > 1 || pings.timeouts != 0;
         if cut_off.is_some_and(|cut_off| now < cut_off + GONE_AFTER)
-            || (are_all_late && silent < GONE_AFTER)
+            || (silent < GONE_AFTER && reachable.iter().all(is_late))
         {
             OwnPort::Failing
         } else if silent <= ABSENT_AFTER && reachable.iter().all(|pings| pings.delayed != 0) {
@@ -106,6 +106,8 @@ pub struct LatePings {
     late: u32,
     /// The responses that have waited in a queue, or were sent again. They include the late responses.
     delayed: u32,
+    /// The pings after which a call for a shard has timed out. A port can pass small packets and drop large packets.
+    timeouts: u32,
     is_slow: bool,
     /// Whether the member was to blame when it was last late and could be compared.
     was_to_blame: bool,
@@ -120,6 +122,12 @@ impl LatePings {
     pub fn note(&mut self, took: Duration) {
         self.late = self.late << 1 | u32::from(took >= Self::LATE_AFTER);
         self.delayed = self.delayed << 1 | u32::from(took >= Self::DELAYED_AFTER);
+        self.timeouts <<= 1;
+    }
+
+    /// Records that a call for a shard has timed out.
+    pub fn note_timeout(&mut self) {
+        self.timeouts |= 1;
     }
 
     /// Compares the member with the `others` that are reachable. If most of them are late too, the caller itself may be slow.
@@ -194,13 +202,19 @@ mod tests {
         };
         let (prompt, queued) = (pings(&[1, 1, 1]), pings(&[1, 120, 1]));
         let (paused, lossy) = (pings(&[1, 900, 1]), pings(&[400, 1, 900]));
-        let recovered = pings(&[[900; 32], [1; 32]].concat());
+        let mut stalling = prompt;
+        stalling.note_timeout();
+        let mut recovered = lossy;
+        recovered.note_timeout();
+        (0..32).for_each(|_| recovered.note(millis(1)));
         for (silent, reachable, cut_off, expected) in [
             (400, vec![prompt, prompt], None, Cleared),
             (400, vec![lossy, prompt], None, Cleared),
             (400, vec![recovered, recovered], None, Cleared),
             (400, vec![queued, lossy], None, Congested),
             (400, vec![lossy, lossy], None, Failing),
+            (400, vec![stalling, prompt], None, Cleared),
+            (400, vec![stalling, stalling], None, Failing),
             (1_000, vec![queued, queued], None, Cleared),
             (2_000, vec![paused], None, Cleared),
             (2_000, vec![lossy, prompt], None, Cleared),

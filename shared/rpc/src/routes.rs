@@ -66,6 +66,9 @@ pub trait ShardRoutes: Send + Sync + std::fmt::Debug {
         OwnPort::Cleared
     }
 
+    /// Records that a call to the disk has timed out, as evidence for [`ShardRoutes::own_port`].
+    fn note_timeout(&self, _disk: DiskId) {}
+
     /// Returns how far the disk is. Readers prefer near disks. This is only a hint.
     fn distance(&self, _disk: DiskId) -> Distance {
         Distance::Far

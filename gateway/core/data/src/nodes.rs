@@ -172,7 +172,10 @@ impl Nodes {
             Failure::Late | Failure::Full => false,
             Failure::Filled | Failure::Broken => down.is_write,
             Failure::Unwritable | Failure::Unreachable => {
-                !down.is_excused && !self.is_over(disk, &down)
+                // The first failures come before the evidence against the port.
+                !down.is_excused
+                    && !self.is_over(disk, &down)
+                    && self.routes.own_port(disk) != OwnPort::Failing
             }
         };
         (!self.routes.is_reachable(disk) && !self.suspects_own_port(disk))
@@ -273,14 +276,22 @@ impl Nodes {
             .any(|disk, down| down.lacks_descriptors && self.counts(disk, &down))
     }
 
+    /// Adds a failed call to the evidence about the gateway's own port, and returns whether that port explains the failure.
+    fn weigh_unreachable(&self, disk: DiskId, begun: Duration) -> bool {
+        let has_timed_out = self.clock.monotonic() >= begun + tuning::LATE_BY;
+        if has_timed_out {
+            self.routes.note_timeout(disk);
+        }
+        match self.routes.own_port(disk) {
+            OwnPort::Cleared => false,
+            // A quick failure is a response of the node or of its kernel.
+            OwnPort::Congested => has_timed_out,
+            OwnPort::Failing => true,
+        }
+    }
+
     fn note_failure(&self, disk: DiskId, failure: Failure, is_write: bool, begun: Duration) {
-        let is_excused = failure == Failure::Unreachable
-            && match self.routes.own_port(disk) {
-                OwnPort::Cleared => false,
-                // A quick failure is a response of the node or of its kernel.
-                OwnPort::Congested => self.clock.monotonic() >= begun + tuning::LATE_BY,
-                OwnPort::Failing => true,
-            };
+        let is_excused = failure == Failure::Unreachable && self.weigh_unreachable(disk, begun);
         self.down.edit(|all| {
             if let Some(down) = all.get_mut(&disk) {
                 down.is_write |= is_write;

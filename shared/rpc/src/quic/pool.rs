@@ -153,6 +153,13 @@ impl Pool {
             .judge_own_port(now, &reachable, cut_off)
     }
 
+    /// Records that a call for a shard on this member has timed out.
+    pub fn note_timeout(&self, node: NodeId) {
+        if let Some(member) = self.connections(node) {
+            lock(&member.late_pings).note_timeout();
+        }
+    }
+
     fn note_cut_off(&self, watched: &[Connections]) {
         let now = self.clock.monotonic();
         let remote = || watched.iter().filter(|member| member.is_behind_port());

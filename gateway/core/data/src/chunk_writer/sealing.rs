@@ -345,6 +345,8 @@ mod tests {
         ] {
             let rig = Rig::new(5, 4, 9).await;
             assert_eq!(write_past(&rig, fault).await.unwrap(), 3, "{fault:?}");
+            rig.disks.set_own_port(OwnPort::Failing);
+            assert!(!rig.path.nodes.counts_as_offline(DiskId([1; 16])));
 
             let rig = Rig::new(5, 4, 9).await;
             rig.disks.set_own_port(port);
