@@ -195,7 +195,9 @@ impl Nodes {
     /// Returns whether an upload may do without the disk as if it were offline.
     #[must_use]
     pub fn counts_as_offline(&self, disk: DiskId) -> bool {
-        self.is_silent(disk) || self.is_slow(disk)
+        // A failing port serves the peers unevenly, so a comparison of the peers proves nothing.
+        self.is_silent(disk)
+            || (self.is_slow(disk) && self.routes.own_port(disk) != OwnPort::Failing)
     }
 
     /// Returns how far the disk is from this gateway.

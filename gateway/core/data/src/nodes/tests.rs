@@ -231,6 +231,28 @@ fn a_disk_with_a_fault_counts_like_a_dead_one_and_one_that_is_full_of_shards_doe
 }
 
 #[test]
+fn a_slow_machine_counts_as_offline_unless_the_own_port_fails() {
+    let (scene, disk) = (Scene::new(), FakeDisks::id(0));
+    for _ in 0..12 {
+        scene.clock.advance(SECOND);
+        let waits = (0..).zip([5, 0, 0]).map(|(node, seconds)| ShardWait {
+            node: cairn_model::NodeId(node),
+            waited: Duration::from_secs(seconds),
+        });
+        let now = scene.clock.monotonic();
+        lock(&scene.nodes.slow_machines).note(waits, limits::MIB, now, |_| [disk].into());
+    }
+    for (port, is_offline) in [
+        (OwnPort::Cleared, true),
+        (OwnPort::Congested, true),
+        (OwnPort::Failing, false),
+    ] {
+        scene.disks.set_own_port(port);
+        assert_eq!(scene.nodes.counts_as_offline(disk), is_offline, "{port:?}");
+    }
+}
+
+#[test]
 fn errors_say_whether_the_node_or_the_disk_is_at_fault() {
     let why = || "why".to_owned();
     assert_eq!(Failure::of(&ShardError::Full), Failure::Full);
