@@ -1,5 +1,6 @@
 //! The steps in which everything works, but something is slow or has too much to do.
 
+use std::sync::mpsc;
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
@@ -34,6 +35,10 @@ fn listing(prefix: &str) -> Call {
         .query("prefix", prefix)
 }
 
+fn path_of(piece: Piece) -> String {
+    format!("{BUCKET}/through-slow-port-{}", piece.seed)
+}
+
 impl Run<'_> {
     fn servers(&self, except: Option<usize>) -> Vec<Client> {
         let machines = (0..MACHINES).filter(|index| Some(*index) != except);
@@ -60,6 +65,39 @@ impl Run<'_> {
         Ok(uploads.successes() - before)
     }
 
+    /// Keeps the gateway of a slow machine so busy that its peers time out. Returns the acknowledged uploads.
+    fn upload_through(&mut self, machine: usize) -> Done<Vec<Piece>> {
+        let server = self.rig.machine(machine).client.with_patience(RECOVERY);
+        let (sender, acknowledged) = mpsc::channel();
+        let crowd = Crowd::start(2 * UPLOADERS, PACE / 2, &mut self.random, move |random| {
+            let piece = Piece {
+                seed: random.next_u64(),
+                length: *random.pick(&[UPLOAD_LENGTH / 10, UPLOAD_LENGTH / 10, UPLOAD_LENGTH]),
+            };
+            attempt(&server, &s3::put(&path_of(piece), piece.bytes()))?;
+            sender.send(piece).map_err(|why| why.to_string())
+        });
+        self.pause(RECOVERY)?;
+        drop(crowd);
+        Ok(Vec::from_iter(acknowledged))
+    }
+
+    fn read_back(&mut self, uploads: &[Piece]) -> Done {
+        for piece in uploads {
+            let call = Call::new("GET", &path_of(*piece));
+            let what = "an upload through the slow machine cannot be read without that machine";
+            let read = self.require(Rule::Data, what, RECOVERY, |run| {
+                attempt(&run.rig.machine(run.witness(None)?).client, &call)
+            })?;
+            if read.body != piece.bytes() {
+                self.violate(Rule::Data, &format!("{} has wrong bytes", path_of(*piece)));
+            }
+        }
+        let count = uploads.len();
+        self.tell(&format!("  {count} uploads have survived the slow machine"));
+        Ok(())
+    }
+
     pub(super) fn slow_link(&mut self, machine: usize) -> Done {
         self.suspect(machine)?;
         let what = format!("the port of {} is slow", self.name(machine));
@@ -69,8 +107,10 @@ impl Run<'_> {
         let uploads = self.upload(self.servers(Some(machine)), UPLOADERS, UPLOAD_LENGTH);
         self.until_diagnosed(&self.machine_part(machine))?;
         let mut slow = self.count(&uploads)?;
+        let acknowledged = self.upload_through(machine)?;
         self.stop(machine, Stop::Kill, Promise::Everything)?;
         let dead = self.count(&uploads)?;
+        self.read_back(&acknowledged)?;
         self.start(machine, Promise::Nothing)?;
         if rules::slow_link(slow, dead).is_err() {
             // The test machine may have been busier during the first count.
