@@ -71,7 +71,7 @@ struct Down {
     is_write: bool,
     /// Whether the last write failed because the process of the disk had no file descriptor left.
     lacks_descriptors: bool,
-    /// Whether the gateway's own port may have been the reason for all failed calls.
+    /// Whether the gateway's own port or a stuck connection explains all failed calls.
     is_excused: bool,
     /// When the failed call began.
     begun: Duration,
@@ -278,18 +278,16 @@ impl Nodes {
             .any(|disk, down| down.lacks_descriptors && self.counts(disk, &down))
     }
 
-    /// Adds a failed call to the evidence about the gateway's own port, and returns whether that port explains the failure.
+    /// Adds a failed call to the evidence about the gateway's own port. Returns whether that port or the connection of the
+    /// call explains the failure.
     fn weigh_unreachable(&self, disk: DiskId, begun: Duration) -> bool {
-        let has_timed_out = self.clock.monotonic() >= begun + tuning::LATE_BY;
-        if has_timed_out {
-            self.routes.note_timeout(disk);
-        }
-        match self.routes.own_port(disk) {
-            OwnPort::Cleared => false,
-            // A quick failure is a response of the node or of its kernel.
-            OwnPort::Congested => has_timed_out,
-            OwnPort::Failing => true,
-        }
+        // A quick failure is a response of the node or of its kernel.
+        let Some(overdue) = self.clock.monotonic().checked_sub(begun + tuning::LATE_BY) else {
+            return self.routes.own_port(disk) == OwnPort::Failing;
+        };
+        self.routes.note_timeout(disk);
+        // If the disk has sealed other shards meanwhile, only the connection of this call was stuck.
+        self.suspects_own_port(disk) || self.has_completed(disk, Completed::Seal, overdue)
     }
 
     fn note_failure(&self, disk: DiskId, failure: Failure, is_write: bool, begun: Duration) {

@@ -253,6 +253,19 @@ fn a_slow_machine_counts_as_offline_unless_the_own_port_fails() {
 }
 
 #[test]
+fn a_timeout_does_not_count_against_a_disk_that_has_sealed_other_shards_meanwhile() {
+    for (sealed_after, is_offline) in [(Duration::ZERO, true), (SECOND, false)] {
+        let (scene, disk) = (Scene::new(), FakeDisks::id(0));
+        let begun = scene.clock.monotonic();
+        scene.clock.advance(sealed_after);
+        scene.nodes.note_completed(disk, Completed::Seal);
+        scene.clock.advance(tuning::SHARD_WRITE_PATIENCE);
+        scene.nodes.failed(disk, Failure::Unreachable, begun);
+        assert_eq!(scene.nodes.counts_as_offline(disk), is_offline);
+    }
+}
+
+#[test]
 fn errors_say_whether_the_node_or_the_disk_is_at_fault() {
     let why = || "why".to_owned();
     assert_eq!(Failure::of(&ShardError::Full), Failure::Full);
