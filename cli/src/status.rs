@@ -121,7 +121,7 @@ fn fetch_details(report: &mut StatusReport, client: &Client) {
             if error.has_code("NotFound") {
                 text +=
                     " The server's release is too old: use its own command line, or upgrade it.";
-            } else if !error.has_code("ServiceUnavailable") {
+            } else if error.code().is_some() && !error.has_code("ServiceUnavailable") {
                 text += " They need the credentials of an operator.";
             }
             return report.problems.push(Problem::new(
