@@ -123,12 +123,10 @@ fn a_full_store_can_fill_the_room_of_new_disks() {
     a_full_store_grows(240, 512 << 10, &TestDeadline::start());
 }
 
-/// Objects get random partitions, so two disks still have room when the third is full. That room must be small beside the
-/// tolerance: with 400 objects on disks of 600 MiB, even a perfect table would miss the target in every second run.
 #[test]
-#[ignore = "long: writes and moves 4 GiB"]
+#[ignore = "long: writes and moves 2 GiB"]
 fn a_full_store_of_larger_disks_can_fill_the_room_of_new_disks() {
-    a_full_store_grows(1_000, 2 << 20, &TestDeadline::after(2 * MOVED));
+    a_full_store_grows(600, 4 << 20, &TestDeadline::after(2 * MOVED));
 }
 
 #[test]
