@@ -132,24 +132,19 @@ impl FilledStore {
             generator,
             &format!("head --objects {half} --requests 1 --clients 64"),
         )?;
-        let [all_before, journal_before, merges_before] = self.written_by_threads()?;
+        let [all_before, journal_before] = self.written_by_threads()?;
         let (cpu_time, created) = FileHistory::during(&self.directory, || {
             let cpu_time = self.bench(generator, &format!("put --requests {half} --clients 64"))?;
             self.wait_for_rest().map(|()| cpu_time)
         });
-        let [all, journal, merges] = self.written_by_threads()?;
-        let (all, journal, merges) = (
-            all - all_before,
-            journal - journal_before,
-            merges - merges_before,
-        );
+        let [all, journal] = self.written_by_threads()?;
+        let (all, journal) = (all - all_before, journal - journal_before);
         let written = [
             ("all", all),
             ("journal", journal),
-            ("flushes", all - journal - merges - created.checkpoints),
-            ("compaction", merges),
+            ("store", all - journal - created.checkpoints),
             ("checkpoints", created.checkpoints),
-            ("of flushes and compaction: change log", created.change_log),
+            ("of the store: change log", created.change_log),
         ];
         let half = f64::from(half);
         let stored = FileSizes::of(&self.directory).all() / half / 2.0;
@@ -173,13 +168,12 @@ impl FilledStore {
         stored.map(|(part, bytes)| (format!("stored: {part}"), bytes / objects))
     }
 
-    /// The bytes that all threads, the journal and merges have written.
-    fn written_by_threads(&self) -> Result<[f64; 3], String> {
+    /// The bytes that all threads and the journal have written. Merges cannot be counted, because their threads end with them.
+    fn written_by_threads(&self) -> Result<[f64; 2], String> {
         let pids = &self.running.pids;
         Ok([
             processes::written(pids)?,
-            processes::written_by(pids, &["cairn-journal"])?,
-            processes::written_by(pids, &["cairn-merge", "cairn-reclaim"])?,
+            processes::written_by(pids, "cairn-journal")?,
         ])
     }
 

@@ -25,13 +25,13 @@ pub(super) fn written(pids: &str) -> Result<f64, String> {
     sum(pids, |pid| field(pid, "io", "write_bytes:"))
 }
 
-/// Like [`written`], for the running threads with one of these names.
-pub(super) fn written_by(pids: &str, names: &[&str]) -> Result<f64, String> {
+/// Like [`written`], for the running threads with this name.
+pub(super) fn written_by(pids: &str, name: &str) -> Result<f64, String> {
     sum(pids, |pid| {
         let threads = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?;
         let of_thread = |thread: std::fs::DirEntry| {
             let thread = format!("{pid}/task/{}", thread.file_name().display());
-            let is_named = names.contains(&read(&thread, "comm")?.trim_end());
+            let is_named = read(&thread, "comm")?.trim_end() == name;
             field(&thread, "io", "write_bytes:").filter(|_| is_named)
         };
         Some(threads.flatten().filter_map(of_thread).sum())
