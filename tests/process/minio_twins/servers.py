@@ -221,7 +221,8 @@ class Relay(socketserver.ThreadingTCPServer):
     allow_reuse_address = True
     daemon_threads = True
     request_queue_size = 256
-    DOWNLOAD = re.compile(rb"GET /([^/ ?]+)/([^ ?]+)(\?((versionId|partNumber|x-id)=[^& ]*&?)*)? ")
+    # Cairn's JSON API is below /v1, which is too short for the name of a bucket.
+    DOWNLOAD = re.compile(rb"GET /([^/ ?]{3,})/([^ ?]+)(\?((versionId|partNumber|x-id)=[^& ]*&?)*)? ")
 
     def __init__(self, port, store, held):
         super().__init__(("127.0.0.1", port), None)
