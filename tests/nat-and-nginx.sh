@@ -26,7 +26,7 @@ readonly HUB_IP=198.51.100.2
 declare -rA URL=([home]=http://127.0.0.1:9000 [hub]=https://$HUB_IP)
 declare -rA OTHER=([home]=hub [hub]=home)
 declare -rA PORT=([home]=9000 [hub1]=9001 [hub2]=9002 [hub3]=9003)
-declare -A pid=() allocated_before=() reserved_before=() data_before=()
+declare -A pid=() allocated_before=() data_before=()
 clients=()
 
 # --- Helpers
@@ -470,9 +470,14 @@ allocated_kib() {
   du -sk "$1/shards" | cut -f 1
 }
 
-# The segments that are being filled have their full length.
-reserved_kib() {
-  echo $(($(find "$1/shards/segments" -type f -size 256M | wc -l) * 256 * 1024))
+segment_lengths() {
+  find "$1/shards/segments" -ignore_readdir_race -type f -printf '%f %s\n'
+}
+
+# A server reserves space whenever it creates or extends a segment.
+newly_reserved_kib() {
+  segment_lengths "$1" |
+    awk 'NR == FNR { before[$1] = $2; next } { added += $2 - before[$1] } END { print int(added / 1024) }' "$1.lengths" -
 }
 
 # du includes what a server has reserved in advance, which reads as zeros. The objects are random.
@@ -489,8 +494,8 @@ data_kib() {
 space_is_back() {
   local server=$1 deleted_kib=$2 freed left
   freed=$((allocated_before[$server] - $(allocated_kib "$server")))
-  # Compaction can have begun a segment of its own.
-  freed=$((freed + $(reserved_kib "$server") - reserved_before[$server]))
+  # Tombstones and compaction can have needed a new segment.
+  freed=$((freed + $(newly_reserved_kib "$server")))
   echo "$freed KiB freed"
   ((freed >= deleted_kib * 9 / 10)) || return 1
   left=$(data_kib "$server")
@@ -596,7 +601,7 @@ free_space() {
   deleted_kib=$(du -sk download | cut -f 1)
   for server in "${SERVERS[@]}"; do
     allocated_before[$server]=$(allocated_kib "$server")
-    reserved_before[$server]=$(reserved_kib "$server")
+    segment_lengths "$server" > "$server.lengths"
     data_before[$server]=$(data_kib "$server")
     say "$server before: ${allocated_before[$server]} KiB allocated, ${data_before[$server]} KiB of data"
   done
