@@ -221,8 +221,8 @@ class Relay(socketserver.ThreadingTCPServer):
     allow_reuse_address = True
     daemon_threads = True
     request_queue_size = 256
-    # Cairn's JSON API is below /v1, which is too short for the name of a bucket.
-    DOWNLOAD = re.compile(rb"GET /([^/ ?]{3,})/([^ ?]+)(\?((versionId|partNumber|x-id)=[^& ]*&?)*)? ")
+    # The admin APIs of Cairn and MinIO are below /v1 and /minio, which are no buckets.
+    DOWNLOAD = re.compile(rb"GET /(?!v1/|minio/)([^/ ?]+)/([^ ?]+)(\?((versionId|partNumber|x-id)=[^& ]*&?)*)? ")
 
     def __init__(self, port, store, held):
         super().__init__(("127.0.0.1", port), None)
