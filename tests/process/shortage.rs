@@ -132,6 +132,29 @@ fn a_server_outlasts_a_file_system_that_another_program_has_filled() {
 }
 
 #[test]
+fn all_objects_can_be_deleted_from_a_small_disk_that_another_program_has_filled() {
+    let home = tempfile::tempdir().unwrap();
+    let disk = match SmallDisk::mount(&home.path().join("disk"), 400) {
+        Ok(disk) => disk,
+        Err(why) => return skip::machine(&why),
+    };
+    let site = Site::on(disk.path());
+    let server = site.start();
+    s3::make_bucket(&server.client, "tiny");
+    // Each of these requests takes a block of the journal, so together they exceed its first files.
+    let paths = Vec::from_iter((0..1_000).map(|number| format!("tiny/{number}")));
+    for path in &paths {
+        s3::must_put(&server.client, path, b"content");
+    }
+
+    occupy(disk.path(), 0);
+    for path in &paths {
+        let response = server.client.send(&Call::new("DELETE", path)).unwrap();
+        assert_eq!(response.status, 204, "{path}");
+    }
+}
+
+#[test]
 fn a_server_outlasts_a_time_without_file_descriptors() {
     let site = Site::new(3);
     let server = site.start();

@@ -157,19 +157,6 @@ fn segment_len(disk: u64) -> u64 {
     (disk / 16 / limits::MIB * limits::MIB).clamp(shortest, longest)
 }
 
-/// The length of a journal file: a 256th of the disk, within the usual lengths. The journal can grow to ten files, which
-/// on a small disk would otherwise take much of the room for objects.
-fn journal_file_len(settings: &RaftSettings, preset: Preset, disk: u64) -> u64 {
-    let journal = &settings.journal;
-    match preset {
-        Preset::Production => (disk / 256 / limits::MIB * limits::MIB)
-            .max(journal.first_segment_len)
-            .min(journal.segment_len),
-        // The disks of laptops and CI runners are often nearly full.
-        Preset::Development => journal.first_segment_len,
-    }
-}
-
 /// Takes snapshots less often on large disks, because each one copies tables that merges would soon have replaced. The
 /// journal then has about 256 MiB, all of which a start reads. While its files take less than a 64th of the disk, it
 /// keeps them, and grows with the store up to `factor_max` times.
@@ -199,7 +186,10 @@ pub(crate) async fn raft_host(
 ) -> Result<RaftHost, cairn_metadata::raft::OpenError> {
     let disk = Arc::clone(&place.disk);
     let space = disk.space()?;
-    settings.journal.segment_len = journal_file_len(&settings, budget.preset, space.total);
+    if budget.preset == Preset::Development {
+        // Longer files would take most of a small disk.
+        settings.journal.segment_len = settings.journal.first_segment_len;
+    }
     space_out_snapshots(&mut settings, space.total, budget.log_factor_max());
     settings.keep_free = settings_for(budget.preset, space, keep_free).metadata_room(space.total);
     settings.journal.cache_len = settings.journal.cache_len.min(budget.metadata_cache());
@@ -265,16 +255,6 @@ mod tests {
             let segments = usual.snapshot_segments * usize::try_from(times).unwrap();
             assert_eq!(settings.snapshot_segments, segments, "{disk} GiB");
             assert_eq!(settings.snapshot_entries, usual.snapshot_entries * times);
-        }
-    }
-
-    #[test]
-    fn journal_files_follow_the_disk_within_bounds() {
-        let usual = RaftSettings::new([0; 16], 1);
-        for (disk, len) in [(0, 1), (240, 1), (600, 2), (4_096, 16), (1 << 24, 16)] {
-            let len_for = |preset| journal_file_len(&usual, preset, disk * limits::MIB);
-            assert_eq!(len_for(Preset::Production), len * limits::MIB, "{disk} MiB");
-            assert_eq!(len_for(Preset::Development), limits::MIB);
         }
     }
 
