@@ -184,11 +184,6 @@ fn file_system(path: &std::path::Display<'_>, probed: &Probed) -> Finding {
 }
 
 fn room(path: &std::path::Display<'_>, probed: &Probed) -> Finding {
-    let verdict = match probed.space.free {
-        0..ROOM_FAILS => Verdict::Failure,
-        ROOM_FAILS..ROOM_WARNS => Verdict::Warning,
-        _ => Verdict::Fine,
-    };
     let what = format_args!("{path}: room");
     let says = format!(
         "{} MiB free of {} MiB",
@@ -202,6 +197,15 @@ fn room(path: &std::path::Display<'_>, probed: &Probed) -> Finding {
         );
         return Finding::new(Verdict::Failure, what, says);
     }
+    let (verdict, wanted) = match probed.space.free {
+        0..ROOM_FAILS => (Verdict::Failure, ROOM_FAILS),
+        ROOM_FAILS..ROOM_WARNS => (Verdict::Warning, ROOM_WARNS),
+        _ => return Finding::new(Verdict::Fine, what, says),
+    };
+    let says = format_args!(
+        "{says}: at least {} MiB should be free; free some space, or use a larger disk",
+        wanted / MIB
+    );
     Finding::new(verdict, what, says)
 }
 

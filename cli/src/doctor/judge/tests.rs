@@ -194,6 +194,8 @@ fn directories_that_are_not_fit_are_told_apart() {
     let room = |free, headroom| of_directory(|it| (it.space.free, it.headroom) = (free, headroom));
     assert!(room(ROOM_FAILS - 1, 0).starts_with("FAILED   /data: room"));
     assert!(room(ROOM_FAILS, 0).starts_with("warning  /data: room"));
+    assert!(room(MIB, 0).contains("at least 512 MiB should be free"));
+    assert!(room(GIB, 0).contains("at least 10240 MiB should be free"));
     assert!(room(5 * GIB + 1, 5 * GIB).starts_with("warning  /data: room"));
     let refused = room(5 * GIB, 5 * GIB);
     assert!(
