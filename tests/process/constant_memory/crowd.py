@@ -28,6 +28,8 @@ LARGE, MEDIUM, SMALL = os.urandom(6 << 20), os.urandom(1 << 20), os.urandom(20_0
 REQUEST_TIMEOUT, PROBE_TIMEOUT = 180, 30
 # A slow client pauses so many times for so many seconds.
 PAUSES, PAUSE = 8, 0.2
+# A server at its limit of connections may close a new connection that stays silent for half a second.
+SILENCE_MAX = 0.4
 NUMBERS = itertools.count()
 
 
@@ -41,6 +43,16 @@ class WrongResponse(Exception):
 
 def long_key(number):
     return f"{number:04}".ljust(KEY_BYTES, "k")
+
+
+def connect_promptly(connection):
+    """Connects again if this thread, which is one of hundreds, had to wait so long that its request would come too late."""
+    while True:
+        began = time.monotonic()
+        connection.connect()
+        if time.monotonic() - began < SILENCE_MAX:
+            return
+        connection.close()
 
 
 class Client:
@@ -83,7 +95,7 @@ class Client:
         connection = HTTPConnection(self.address, timeout=self.timeout)
         self.connections.add(connection)
         try:
-            connection.connect()
+            connect_promptly(connection)
             if self.is_cancelled:
                 raise ConnectionAbortedError
             # A server that refuses an upload need not read its body, but its response must arrive.
@@ -112,6 +124,7 @@ class Client:
     def check_health(self):
         """Sends no signature, which would make it a request for the bucket `health`."""
         with closing(HTTPConnection(self.address, timeout=self.timeout)) as connection:
+            connect_promptly(connection)
             connection.request("GET", "/health/live")
             if (status := connection.getresponse().status) != 200:
                 raise WrongResponse(status)
