@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use cairn_tests::patience::{HANG_LIMIT, TestDeadline, eventually};
 use cairn_tests::server::{Server, Site};
-use cairn_tests::skip;
 use cairn_tests::tools::must_run;
+use cairn_tests::{s3, skip};
 use serde_json::Value;
 
 use disks::{MIB, SmallDisks};
@@ -21,6 +21,8 @@ const MOVED: Duration = HANG_LIMIT.saturating_mul(2);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The share of the usable room that clients must be able to fill.
 const TARGET_PERCENT: u64 = 90;
+/// The usual files of the journal.
+const JOURNAL_LEN: u64 = 4 * 16 * MIB;
 
 /// Mounts disks of these sizes, and returns a site on the first `used` of them. `None` if the test is skipped.
 fn site_on(mebibytes: &[u32], used: usize) -> Option<(Site, SmallDisks)> {
@@ -85,11 +87,21 @@ fn fill_to_target(
     );
 }
 
-fn a_full_store_grows(mebibytes: u32, object_len: usize, deadline: &TestDeadline) {
-    let Some((mut site, disks)) = site_on(&[mebibytes; 5], 3) else {
+/// The journal of a new store is short. If it grew later, it would take room that was counted for objects.
+fn grow_journal(server: &Server<'_>, disks: &SmallDisks, deadline: &TestDeadline) {
+    s3::make_bucket(&server.client, "changes");
+    while disks.journal_bytes(0) < JOURNAL_LEN {
+        assert!(!deadline.left().is_zero(), "the journal does not grow");
+        s3::must_put(&server.client, "changes/key", b"");
+    }
+}
+
+fn a_full_store_grows(mebibytes: [u32; 5], object_len: usize, deadline: &TestDeadline) {
+    let Some((mut site, disks)) = site_on(&mebibytes, 3) else {
         return;
     };
     let server = site.start();
+    grow_journal(&server, &disks, deadline);
     let mut stock = Stock::new(&server.client, object_len);
     stock.fill(&server.client);
     let before = stock.shard_bytes();
@@ -120,13 +132,17 @@ fn a_full_store_grows(mebibytes: u32, object_len: usize, deadline: &TestDeadline
 #[test]
 #[ignore = "long: waits minutes for moves; `more_disks` and the storage node's node::tests::{release, usable} check the rule"]
 fn a_full_store_can_fill_the_room_of_new_disks() {
-    a_full_store_grows(240, 512 << 10, &TestDeadline::start());
+    // The first files of the journal take 4 MiB beside its usual files.
+    let mebibytes = [244, 244, 244, 240, 240];
+    a_full_store_grows(mebibytes, 512 << 10, &TestDeadline::start());
 }
 
+/// The last room of two disks stays unused once the third is full. With only a few hundred objects, chance alone would
+/// leave a tenth of the room unused in every other run.
 #[test]
 #[ignore = "long: writes and moves 2 GiB"]
 fn a_full_store_of_larger_disks_can_fill_the_room_of_new_disks() {
-    a_full_store_grows(600, 4 << 20, &TestDeadline::after(2 * MOVED));
+    a_full_store_grows([600; 5], 1 << 20, &TestDeadline::after(2 * MOVED));
 }
 
 #[test]

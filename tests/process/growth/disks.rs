@@ -39,7 +39,15 @@ impl SmallDisks {
 
     /// The bytes that the segments of a disk occupy.
     pub(super) fn shard_bytes(&self, number: usize) -> u64 {
-        let files = std::fs::read_dir(self.disk(number).path().join("shards/segments"));
+        self.folder_bytes(number, "shards/segments")
+    }
+
+    pub(super) fn journal_bytes(&self, number: usize) -> u64 {
+        self.folder_bytes(number, "metadata/journal")
+    }
+
+    fn folder_bytes(&self, number: usize, folder: &str) -> u64 {
+        let files = std::fs::read_dir(self.disk(number).path().join(folder));
         let files = files.into_iter().flatten().flatten();
         let sizes = files.filter_map(|file| Some(file.metadata().ok()?.blocks() * 512));
         sizes.sum()
