@@ -45,14 +45,26 @@ def long_key(number):
     return f"{number:04}".ljust(KEY_BYTES, "k")
 
 
-def connect_promptly(connection):
-    """Connects again if this thread, which is one of hundreds, had to wait so long that its request would come too late."""
-    while True:
-        began = time.monotonic()
-        connection.connect()
-        if time.monotonic() - began < SILENCE_MAX:
-            return
-        connection.close()
+class PromptConnection(HTTPConnection):
+    """Sends the head of its request right after connecting, although a thread can wait seconds for the interpreter."""
+
+    def __init__(self, client):
+        super().__init__(client.address, timeout=client.timeout)
+        self.client = client
+
+    def send(self, data):
+        while self.sock is None:
+            began = time.monotonic()
+            self.connect()
+            if self.client.is_cancelled:
+                raise ConnectionAbortedError
+            if time.monotonic() - began < SILENCE_MAX:
+                # The methods of the socket would poll first, and then wait for the interpreter again.
+                data = data[os.write(self.sock.fileno(), data) :]
+            else:
+                late, self.sock = self.sock, None
+                late.close()
+        super().send(data)
 
 
 class Client:
@@ -92,12 +104,9 @@ class Client:
         digest = hashlib.sha256(body).hexdigest() if method == "POST" or not body else "UNSIGNED-PAYLOAD"
         headers = {"x-amz-content-sha256": digest, "content-length": str(len(body))} | (headers or {})
         headers = self.sign(method, path, query, headers)
-        connection = HTTPConnection(self.address, timeout=self.timeout)
+        connection = PromptConnection(self)
         self.connections.add(connection)
         try:
-            connect_promptly(connection)
-            if self.is_cancelled:
-                raise ConnectionAbortedError
             # A server that refuses an upload need not read its body, but its response must arrive.
             with suppress(BrokenPipeError, ConnectionResetError):
                 connection.request(method, f"{path}?{query}", trickle(body) if is_slow and body else body, headers)
@@ -123,8 +132,7 @@ class Client:
 
     def check_health(self):
         """Sends no signature, which would make it a request for the bucket `health`."""
-        with closing(HTTPConnection(self.address, timeout=self.timeout)) as connection:
-            connect_promptly(connection)
+        with closing(PromptConnection(self)) as connection:
             connection.request("GET", "/health/live")
             if (status := connection.getresponse().status) != 200:
                 raise WrongResponse(status)
