@@ -162,6 +162,7 @@ fn only_a_deletion_and_the_expiry_of_its_change_cause_an_erasure() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn every_voter_erases_within_seven_days() {
     run(async {
         let store = Store::new(93, 3).await;
@@ -172,6 +173,7 @@ fn every_voter_erases_within_seven_days() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_follower_reports_a_failed_erasure_until_it_succeeds() {
     run(async {
         let store = Store::new(99, 3).await;

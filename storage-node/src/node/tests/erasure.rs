@@ -187,6 +187,7 @@ fn pending_work_survives_a_stop_a_kill_and_a_lost_index() {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn a_crash_at_every_operation_of_an_erasure_harms_nothing_and_leaves_nothing() {
     for punch in [true, false] {
         let (rig, _) = open(disk(punch), MemoryStore::new());

@@ -121,6 +121,7 @@ async fn a_repeated_import_reports_only_the_keys_that_both_stores_have_changed()
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn many_imports_do_not_overfill_the_record_of_a_bucket() {
     let (site, old) = (site(), OldBucket::start(&[], false).await);
     let working = work(&site);

@@ -20,6 +20,7 @@ async fn versions(site: &Site) -> [usize; 2] {
 }
 
 #[tokio::test]
+#[ignore = "full check: slow"]
 async fn scattered_errors_leave_no_gap_in_a_history() {
     let (site, old) = (site(), OldBucket::start(&[], true).await);
     for number in 1..=8 {

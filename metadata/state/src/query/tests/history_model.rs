@@ -285,6 +285,7 @@ fn expiry(version: ListedVersion) -> LifecycleItem {
 }
 
 #[test]
+#[ignore = "full check: slow"]
 fn every_read_equals_the_model_or_fails_also_without_a_change_log() {
     let mut refusals = 0;
     for seed in 0..SEEDS {
