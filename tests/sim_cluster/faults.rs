@@ -396,10 +396,7 @@ impl Faults {
             Err(error) => {
                 tracing::warn!(id, error, "a machine does not start");
                 if let Some(machine) = cluster.machines.get(&id) {
-                    machine.shards.clear_faults();
-                    if let Some(voter) = &machine.voter {
-                        voter.disk.clear_faults();
-                    }
+                    machine.clear_faults();
                 }
                 self.later(cluster, Duration::from_secs(5), Undo::Start(id));
             }
@@ -419,10 +416,7 @@ impl Faults {
         }
         for machine in cluster.machines.values() {
             machine.time.set_right();
-            machine.shards.clear_faults();
-            if let Some(voter) = &machine.voter {
-                voter.disk.clear_faults();
-            }
+            machine.clear_faults();
         }
         let ids: Vec<u64> = cluster.machines.keys().copied().collect();
         for id in &ids {

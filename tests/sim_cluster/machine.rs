@@ -255,4 +255,12 @@ impl Machine {
             };
         }
     }
+
+    /// Removes the I/O errors that random faults have injected.
+    pub(crate) fn clear_faults(&self) {
+        self.shards.clear_faults();
+        if let Some(voter) = &self.voter {
+            voter.disk.clear_faults();
+        }
+    }
 }

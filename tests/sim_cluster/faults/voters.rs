@@ -43,8 +43,8 @@ impl Faults {
             cluster.crash(id, how);
         }
         // An I/O error that an earlier fault has left would end the start before the damage is found.
-        if let Some(voter) = cluster.machines.get(&id).and_then(|one| one.voter.as_ref()) {
-            voter.disk.clear_faults();
+        if let Some(machine) = cluster.machines.get(&id) {
+            machine.clear_faults();
         }
         let done = disks::rot_journal(cluster, id, &mut self.random);
         let started = cluster.start(id).await;
