@@ -243,6 +243,29 @@ impl Site {
         self.respond(Request::from_parts(parts, body)).await
     }
 
+    /// Sends a signed head, and runs `meanwhile` when the gateway waits for the body.
+    pub(crate) async fn send_body_after(
+        &self,
+        request: Request<Bytes>,
+        meanwhile: impl Future<Output = ()>,
+    ) -> Got {
+        let (mut parts, body) = request.into_parts();
+        parts.headers.insert("content-length", body.len().into());
+        let (want_body, body_wanted) = tokio::sync::oneshot::channel();
+        let (send_body, body_sent) = tokio::sync::oneshot::channel();
+        let frames = futures_util::stream::once(async move {
+            want_body.send(()).unwrap();
+            body_sent.await.map(Frame::data)
+        });
+        let request = Request::from_parts(parts, StreamBody::new(Box::pin(frames)));
+        let client = async {
+            body_wanted.await.unwrap();
+            meanwhile.await;
+            send_body.send(body).unwrap();
+        };
+        tokio::join!(self.respond(request), client).0
+    }
+
     async fn respond<B>(&self, request: Request<B>) -> Got
     where
         B: http_body::Body<Data = Bytes> + Send + 'static,

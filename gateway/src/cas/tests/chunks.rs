@@ -331,6 +331,44 @@ async fn chunks_of_s3_objects_are_the_same_chunks() {
 }
 
 #[tokio::test]
+async fn a_chunk_that_is_released_or_reported_as_damaged_during_its_upload_is_stored_again() {
+    #[derive(Clone, Copy, Debug)]
+    enum Race {
+        ObjectDeleted,
+        DamageReported,
+    }
+    // A chunk that is stored as copies, and a chunk of many stripes.
+    for length in [5_000, (9 << 20) + 1] {
+        for race in [Race::ObjectDeleted, Race::DamageReported] {
+            let site = Site::new(2, 1).with_bucket().await;
+            let bytes = pattern(length);
+            let named = hash(&bytes);
+            let object = site.call(Method::PUT, "/bucket/k", bytes.clone()).await;
+            assert_eq!(object.status, 200);
+            let written = shards(&site);
+            let request = site
+                .signer("alice")
+                .sign(&Method::PUT, &path(named), &[], &bytes);
+            let request = request.map(|_| Bytes::from(bytes.clone()));
+            let meanwhile = async {
+                match race {
+                    Race::ObjectDeleted => {
+                        let deleted = site.call(Method::DELETE, "/bucket/k", "").await;
+                        assert_eq!(deleted.status, 204);
+                    }
+                    Race::DamageReported => spoil(&site, named),
+                }
+            };
+            let got = site.send_body_after(request, meanwhile).await;
+            assert_eq!(got.status, 201, "{length}, {race:?}: {}", got.text());
+            assert!(shards(&site) > written && leased(&site, named).is_some());
+            let read = site.call(Method::GET, &path(named), "").await;
+            assert!(read.status == 200 && read.whole && read.body == bytes);
+        }
+    }
+}
+
+#[tokio::test]
 async fn uploading_a_suspect_chunk_heals_it() {
     let site = Site::new(2, 1);
     let bytes = pattern(100_000);

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_data::ack::Redundancy;
+use cairn_data::chunk_reader::ChunkRow;
+use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
 use cairn_data::{Frames, writer};
 use cairn_identity::User;
@@ -94,8 +97,8 @@ impl Service {
             StoredChunk::default()
         } else if !is_confined && let Some(row) = self.fit_chunk(user.domain, hash, length).await? {
             body.verify(&self.path.hashing).await?;
-            renew_lease(&session, terms, hash, length).await?;
-            StoredChunk::of(row.coding, &row.missing)
+            self.lease_stored_chunk(user, &session, terms, hash, &row)
+                .await?
         } else {
             terms.allowance = self.check_new_chunk(user, length, target).await?;
             let mut stored = self.write_chunk(&session, terms, body).await?;
@@ -142,25 +145,51 @@ impl Service {
             ..stored
         })
     }
+
+    /// Leases a chunk whose `row` was read in `session`.
+    ///
+    /// The chunk may have been released or reported as damaged while the body arrived. The body was not kept, but the
+    /// session still protects the shards of the row, so the chunk is written again from these shards.
+    #[boxed]
+    async fn lease_stored_chunk(
+        &self,
+        user: &User,
+        session: &Entered,
+        mut terms: LeaseTerms<'_>,
+        hash: Sha256,
+        row: &wire::Chunk,
+    ) -> Result<StoredChunk, S3Error> {
+        let reply = rows::lease(session, terms, vec![rows::claim(hash, row.length)]).await?;
+        if reply.not_leased.is_empty() {
+            return Ok(StoredChunk::of(row.coding, &row.missing));
+        }
+        let row = ChunkRow::read(row).ok_or_else(|| S3Error::new(Code::InternalError))?;
+        let length = row.length;
+        terms.allowance = self.check_new_chunk(user, length, terms.target).await?;
+        let frames = StoredFrames {
+            reader: Reader::of_chunk(&self.path, session.clone(), row, 0..length),
+            pieces: Vec::new().into_iter(),
+        };
+        let body = ChunkBody::new(frames, length, hash, &self.path.hashing);
+        self.write_chunk(session, terms, body).await
+    }
 }
 
-/// Leases a chunk that is already stored.
-///
-/// # Errors
-/// `ServiceUnavailable` if the chunk was released or found damaged while the body arrived. The client must send the
-/// body again.
-#[boxed]
-async fn renew_lease(
-    session: &Entered,
-    terms: LeaseTerms<'_>,
-    hash: Sha256,
-    length: u64,
-) -> Result<(), S3Error> {
-    let length = u32::try_from(length).map_err(|_| S3Error::new(Code::InternalError))?;
-    let reply = rows::lease(session, terms, vec![rows::claim(hash, length)]).await?;
-    if reply.not_leased.is_empty() {
-        Ok(())
-    } else {
-        Err(S3Error::new(Code::ServiceUnavailable))
+/// The bytes of a stored chunk, as the body of an upload.
+struct StoredFrames {
+    reader: Reader,
+    pieces: std::vec::IntoIter<Bytes>,
+}
+
+impl Frames for StoredFrames {
+    async fn frame(&mut self) -> Result<Option<Bytes>, S3Error> {
+        // The client has the bytes, so even a chunk that cannot be read any more only needs another attempt.
+        let retry = |_| S3Error::new(Code::ServiceUnavailable);
+        while self.pieces.as_slice().is_empty()
+            && let Some(pieces) = self.reader.next().await.map_err(retry)?
+        {
+            self.pieces = pieces.into_iter();
+        }
+        Ok(self.pieces.next())
     }
 }
